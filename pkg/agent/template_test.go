@@ -21,7 +21,7 @@ func TestTemplatesDescribeEvents(t *testing.T) {
 	const common = "metadata: {team: risk, city: 東京}\nheaders: {tenant: X-Tenant}\nnamespace: ns\ninferenceService: m"
 	extras := []string{
 		"mode: all", "mode: request", "mode: response", "profile: kserve", "profile: kserve\nmode: response",
-		"fields: {asked: model}",
+		"fields: {asked: model}", "usageEvents: true\nmode: response",
 	}
 	for _, extra := range extras {
 		t.Run(extra, func(t *testing.T) {

@@ -24,9 +24,11 @@ func TestReferenceAgreesWithTheTable(t *testing.T) {
 	section, _, _ = strings.Cut(section, "\n#")
 
 	const both = "request response failure"
-	expand := strings.NewReplacer("All", both+" report", "With data", both+" report",
+	expand := strings.NewReplacer("All but `usage`", both+" report", "All", both+" report", "With data", both+" report",
 		"Both", both, "Either or both", both, "Without the whole body", both)
-	kinds := regexp.MustCompile("request|response|failure|report")
+	kinds := regexp.MustCompile("request|response|failure|report|usage")
+	_, notOnUsage, _ := strings.Cut(string(page), "It never has ")
+	notOnUsage, _, _ = strings.Cut(notOnUsage, ".")
 	// Other sections describe the type, and KServe's format.
 	documented := []string{
 		cloudevent.Type, cloudevent.RecordedTime, cloudevent.KServeMetadata, cloudevent.KServeAnnotations,
@@ -35,8 +37,13 @@ func TestReferenceAgreesWithTheTable(t *testing.T) {
 		got := kinds.FindAllString(expand.Replace(row[2]), -1)
 		for name := range strings.SplitSeq(row[1], "`, `") {
 			documented = append(documented, name)
+			got := got
+			if !slices.Contains(got, cloudevent.KindUsage) && !strings.Contains(notOnUsage, "`"+name+"`") {
+				got = append(slices.Clone(got), cloudevent.KindUsage)
+			}
 			// An owner's metadata is on both events, wherever the sidecar would set it.
-			if want, _ := cloudevent.Lookup(name); !slices.Equal(got, want.Kinds) && !want.IsMetadata {
+			want, _ := cloudevent.Lookup(name)
+			if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want.Kinds))) && !want.IsMetadata {
 				t.Errorf("%s: the page has it on %v, and the table on %v", name, got, want.Kinds)
 			}
 		}

@@ -37,6 +37,7 @@ var Steps = []Step{
 	{Row: "request", Check: checkRequestEvent},
 	{Row: "response", Check: checkResponseEvent},
 	{Row: "failure", Check: checkFailureEvent},
+	{Row: "usage", Settings: []string{"usageEvents: true"}, Check: checkUsageEvent},
 
 	// Attributes.
 	{Row: "id", Check: checkID},
@@ -78,7 +79,9 @@ var Steps = []Step{
 	{Row: "unsplit", Check: checkUnsplit},
 	{Row: "agenthops", Check: checkAgentHops},
 	{Row: "agentchain", Check: checkAgentChain},
-	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
+	{Row: "agentinstance", Check: checkInstanceAndSequence},
+	{Row: "agentsequence", Check: checkInstanceAndSequence},
+	{Row: "sidenotesequence, sidenoteunconfirmed", Settings: []string{"usageEvents: true"}, Check: checkUsageSequence},
 
 	{Row: contentModesSection, BinaryMode: true, Check: checkContentModes},
 }
@@ -473,6 +476,24 @@ func checkUserID(f *Fixture) {
 
 func checkSampledRate(f *Fixture) {
 	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1", "shedevents": "", "unpaired": ""})
+}
+
+func checkUsageEvent(f *Fixture) {
+	events := f.callAndAwait(Exchange{Path: chatPath, Body: chatBody, Header: http.Header{"X-Model-Echo": {"true"}}}, 3)
+	f.Expect(events["usage"], map[string]string{
+		"correlationid": events["request"].Attribute("correlationid"), "team": Metadata["team"], "httpmethod": "POST",
+		"genairequestmodel": "m-1", "statuscode": "200", "genaiinputtokens": "40", "omitted": "", "emptybody": "",
+		"data": `{"model":"m-1","outcome":"success","inputTokens":40,"cachedTokens":20,"cacheWriteTokens":0,` +
+			`"outputTokens":3,"reasoningTokens":1,"metadata":{"region":"東京 50%","team":"ai-platform"}}`,
+	})
+}
+
+func checkUsageSequence(f *Fixture) {
+	events := f.callAndAwait(Exchange{}, 3)
+	f.Expect(events["usage"], map[string]string{
+		"agentinstance": events["request"].Attribute("agentinstance"), "agentsequence": "",
+		"sidenotesequence": "000000000001", "sidenoteunconfirmed": "",
+	})
 }
 
 func checkUnpaired(f *Fixture) {

@@ -85,6 +85,7 @@ func (d description) addEvents(t *testing.T) {
 		}
 	}
 	d.addKeys(cloudevent.KindReport, reflect.TypeFor[capture.ReportData]())
+	d.addKeys(cloudevent.KindUsage, reflect.TypeFor[cloudevent.Usage]())
 	d.addKeys(cloudevent.KindScore, reflect.TypeFor[table.Score]())
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-// holdsRequest reports whether a request is kept in spare memory until its exchange ends: an unsampled one, so that its
+// holdsRequest reports whether a request is kept in memory until its exchange ends: an unsampled one, so that its
 // body can be logged if the exchange fails, and a skipped one for the usage event.
 func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	if c.requestSkipReason(info) != "" {
@@ -20,12 +20,19 @@ func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	return !info.Sampled && c.Mode != agentconfig.ModeRequest
 }
 
-// reserveForRequest returns an empty reservation for the body of a request, or for its scanner.
-func (r *Recorder) reserveForRequest(config *configSnapshot, info *event.Exchange) *memory.Reservation {
-	if config.holdsRequest(info) {
-		return r.limiter.ReserveSpare()
+// isRequestSpare reports whether a held request gives up its body when memory is short. A compressed one cannot be
+// scanned instead, so it stays if an event is certain to need its user and its model.
+func (x *exchange) isRequestSpare() bool {
+	isNeeded := x.config.UsageEvents || x.info.SamplesBodies
+	return x.config.holdsRequest(x.info) && (!isNeeded || !x.requestBody.IsCompressed())
+}
+
+// reserveForRequest returns an empty reservation for the body of the request, or for its scanner.
+func (x *exchange) reserveForRequest() *memory.Reservation {
+	if x.isRequestSpare() {
+		return x.recorder.limiter.ReserveSpare()
 	}
-	return r.limiter.Reserve(0)
+	return x.recorder.limiter.Reserve(0)
 }
 
 // processHeldRequest processes the held request of a response's job, if it still has one. isLogged is false if sampling
@@ -87,7 +94,7 @@ func (x *exchange) releaseHeldBody() {
 	}
 	defer x.recoverAndUnlock()
 	body := &x.requestBody
-	if len(body.Data) == 0 {
+	if len(body.Data) == 0 || !x.isRequestSpare() {
 		return
 	}
 	if x.requestScanner.scanner == nil && body.ScannedMetadata == nil {

@@ -38,9 +38,12 @@ type newPod struct {
 	*exchange.Recorder
 	limiter *memory.Limiter
 	stop    func()
+	// spoolBacklog makes the pod shed while it has memory.
+	spoolBacklog float64
 
 	mu sync.Mutex
-	// events has the attributes of each event by its request ID and kind. The attribute "data" is the data's length.
+	// events has the attributes of each event by its request ID and kind. The attribute "data" is the data's length,
+	// or the data of a usage event.
 	events          map[string]map[string]string
 	lost, lostUsage int
 }
@@ -49,6 +52,9 @@ func (p *newPod) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Res
 	defer reservation.Release()
 	attributes := maps.Collect(event.Attributes(e))
 	attributes["data"] = fmt.Sprint(len(e.Data()))
+	if event.IsUsage(e) {
+		attributes["data"] = string(e.Data())
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.events[attributes["requestid"]+" "+e.Type()[strings.LastIndex(e.Type(), ".")+1:]] = attributes
@@ -67,7 +73,7 @@ func (p *newPod) RecordLostUsage(_ string, count uint64) {
 }
 
 func (p *newPod) RecordFiltered(string) {}
-func (p *newPod) Backlog() float64      { return p.limiter.Backlog() }
+func (p *newPod) Backlog() float64      { return max(p.limiter.Backlog(), p.spoolBacklog) }
 
 // newIdlePod returns a pod that builds no event before start is called.
 func newIdlePod(t *testing.T, limit int64, settings string) *newPod {
@@ -107,9 +113,9 @@ func parseSettings(t *testing.T, text string) agentconfig.Settings {
 
 // call is an exchange with a model.
 type call struct {
-	path, request, response, contentType string
-	status                               int
-	isCompressed, breaksOff              bool
+	path, request, response, contentType, tenant string
+	status                                       int
+	isCompressed, breaksOff                      bool
 }
 
 func (p *newPod) play(id int, c call) {
@@ -125,6 +131,7 @@ func (p *newPod) play(id int, c call) {
 		return &compressed
 	}
 	header := http.Header{"X-Request-Id": {fmt.Sprint(id)}, "Content-Type": {"application/json"}}
+	header.Set("X-Tenant", c.tenant)
 	request := httptest.NewRequest(http.MethodPost, c.path, encode(c.request, header))
 	request.Header = header
 	response, _ := p.Transport(roundTripperFunc(func(r *http.Request) (*http.Response, error) {

@@ -26,6 +26,8 @@ var ignoredAttributes = map[string]string{
 	cloudevent.Partial:        "the row has failed, and its response_type is application/octet-stream",
 	cloudevent.Merged:         "the body shows whether a stream was merged",
 	cloudevent.GenAIOperation: "it follows from the path and the bodies",
+	cloudevent.UsageSequence:  "only usage events have it, which have no row",
+	cloudevent.Unconfirmed:    "only usage events have it, which have no row",
 	cloudevent.RecordedTime:   "it is a copy of time",
 }
 
