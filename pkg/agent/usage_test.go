@@ -83,7 +83,8 @@ func TestUsageEventObeysRestrictions(t *testing.T) {
 					waitForNewSettings(t, h, before)
 				case "spooled":
 					h.Kill()
-					server.setSettings("{" + test.settings + "}")
+					sink = agenttest.NewSink(t) // An attempt of the former sidecar may still reach the former sink.
+					server.setSettings("{sink: {url: '" + sink.URL + "'}, " + test.settings + "}")
 					h.Restart()
 				}
 				sink.Recover()

@@ -162,6 +162,9 @@ func (p *platform) bills() (consumed, reported bill) {
 		if err := json.Unmarshal(e.Data(), &usage); err != nil || strings.Contains(fmt.Sprint(e.Header, e), bodyText) {
 			p.t.Fatalf("got the usage event %v (%v)", e, err)
 		}
+		if usage.Outcome == cloudevent.OutcomeSuccess && usage.InputTokens == 0 {
+			p.t.Errorf("got a success without tokens: %v", e)
+		}
 		if e.Source() != "gateway" || e.Attribute(cloudevent.GenAIRequestModel) != "llama" {
 			consumed.add(usage.Metadata["tenant"], usage.Outcome == cloudevent.OutcomeFailure, usage.InputTokens, usage.OutputTokens)
 		}
