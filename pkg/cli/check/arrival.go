@@ -196,6 +196,9 @@ func (t receivingTable) getsAllExchanges() bool {
 
 	const shardKey = cloudevent.AgentInstance
 	for _, set := range t.triggers[0].sets {
+		if set.kind == cloudevent.KindUsage {
+			continue // The table does not store these.
+		}
 		events := triggerfilter.Events{
 			Fixed:   maps.Clone(set.Fixed),
 			Varying: slices.DeleteFunc(slices.Clone(set.Varying), func(name string) bool { return name == shardKey }),

@@ -97,6 +97,8 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 		p.printDrift(event)
 	case eventKind(event) == cloudevent.KindScore:
 		p.printScore(event)
+	case eventKind(event) == cloudevent.KindUsage:
+		p.printUsage(event)
 	default:
 		p.joinLocked(event)
 	}
@@ -202,6 +204,26 @@ func (p *eventPrinter) printExchange(x exchange) {
 		style = terminal.Yellow
 	}
 	p.printSummary(style, p.formatHeading(x), summary.String())
+}
+
+// printUsage prints a usage event by itself, because the other events of its exchange may never come:
+//
+//	14:03:07  usage of /v1/chat/completions
+//	  data      {"model":"tiny-1","outcome":"success","inputTokens":5,...}
+//	  triggers  billing
+func (p *eventPrinter) printUsage(event *cloudevents.Event) {
+	m := p.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
+	if m == nil {
+		return
+	}
+	var summary strings.Builder
+	writeRow(&summary, "data", compactJSON(event.Data()))
+	writeRow(&summary, "triggers", strings.Join(p.topology.matchingTriggers(m, event), ", "))
+	heading := event.Time().Local().Format(time.TimeOnly) + "  usage of " + event.Subject()
+	if len(p.topology.models) > 1 {
+		heading += "  (" + m.Name + ")"
+	}
+	p.printSummary(terminal.Bold, heading, summary.String())
 }
 
 // printScore prints a summary such as:
