@@ -76,13 +76,16 @@ func keyName(content string) string {
 	return Unescape(content)
 }
 
+// maxRepeatDepth bounds the memory for nested objects. No reader of a request looks that deep.
+const maxRepeatDepth = 128
+
 // fieldSpan is a field of an object. It ends where the next one starts.
 type fieldSpan struct {
 	name       string
 	start, end int
 }
 
-// DropRepeatedKeys returns JSON without the fields that a later field of their object overrides, at any depth. All other
+// DropRepeatedKeys returns JSON without the fields that a later field of their object overrides. All other
 // bytes stay. It returns data itself if there is no such field, or if data is no object or array.
 func DropRepeatedKeys(data []byte) []byte {
 	if !StartsWithContainer(View(data)) {
@@ -107,6 +110,8 @@ func findOverridden(text string) (overridden []fieldSpan) {
 	fields, firsts := make([]fieldSpan, 0, 32), make([]int, 0, 16)
 	// distinct has the fields of the last object without a repeat. The records of a batch are like it, and need no sorting.
 	var distinct []fieldSpan
+	// tooDeep counts the open objects beyond maxRepeatDepth.
+	var tooDeep int
 	closeObject := func() {
 		own := fields[firsts[len(firsts)-1]:]
 		fields, firsts = fields[:len(fields)-len(own)], firsts[:len(firsts)-1]
@@ -124,6 +129,10 @@ func findOverridden(text string) (overridden []fieldSpan) {
 
 	for i := 0; i < len(text) && text[i] != 0; i++ { // A zero byte belongs to the binary tensors after the JSON.
 		switch c := text[i]; {
+		case c == '{' && len(firsts) == maxRepeatDepth:
+			tooDeep++
+		case c == '}' && tooDeep > 0:
+			tooDeep--
 		case c == '{':
 			firsts = append(firsts, len(fields))
 		case c == '}' && len(firsts) > 0:
@@ -133,7 +142,7 @@ func findOverridden(text string) (overridden []fieldSpan) {
 		case c == '"':
 			start := i
 			i = closingQuote(text, start)
-			if next := skipSpace(text, i+1); next < len(text) && text[next] == ':' && len(firsts) > 0 {
+			if next := skipSpace(text, i+1); next < len(text) && text[next] == ':' && len(firsts) > 0 && tooDeep == 0 {
 				if len(fields) > firsts[len(firsts)-1] {
 					fields[len(fields)-1].end = start
 				}

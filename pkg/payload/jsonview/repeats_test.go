@@ -17,12 +17,14 @@ import (
 )
 
 func TestDropRepeatedKeys(t *testing.T) {
+	deep := strings.Repeat(`{"a":`, 2*maxRepeatDepth) + "1" + strings.Repeat("}", 2*maxRepeatDepth)
 	for text, want := range map[string]string{
 		`{"a":1, "b":2, "a":3}`:                  `{"b":2, "a":3}`,
 		`{"a":{"b":1,"b":2},"\u0061":[{"c":1}]}`: `{"\u0061":[{"c":1}]}`,
 		`[{"a":NaN,"a":1},{"a":2}]`:              `[{"a":1},{"a":2}]`,
 		`{"a":1,"a":2}` + "\n" + `{"a":3,"a":4}`: `{"a":2}` + "\n" + `{"a":4}`,
 		`{"a":1,"a":{"b":1,"b":"cu`:              `{"a":{"b":"cu`,
+		`{"a":1,"b":` + deep + `,"a":2}`:         `{"b":` + deep + `,"a":2}`,
 		// These stay as they are.
 		`{"a":1,"A":2,"b":{"a":"a"}}`:          "",
 		`{"a":"{\"b\":1,\"b\":2}"}`:            "",
