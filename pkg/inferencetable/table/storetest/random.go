@@ -45,8 +45,8 @@ func (s *suite) randomFilter() table.Filter {
 	filter := table.Filter{Where: make(map[string][]string)}
 	for range pick(s.random, 0, 1, 1, 1, 1, 2, 2, 2, 3) {
 		addCondition := pick(s.random,
-			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition,
-			s.addExclusion)
+			s.addEquality, s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords,
+			s.addScoreCondition, s.addScoreCondition, s.addExclusion)
 		addCondition(&filter, anchor)
 	}
 	// Leave filter.Scope unset if the filter compares an attribute or a score. A scope could hide every exchange that
