@@ -100,7 +100,7 @@ func TestGuideTokenSubscriber(t *testing.T) {
 		teams[0], teams[1] = teams[1], teams[0]
 		want[team] += metadata.Usage.InputTokens + metadata.Usage.OutputTokens
 
-		header := http.Header{"Ce-Id": {position}, "Ce-Team": {team}}
+		header := http.Header{"Ce-Id": {position}, "Ce-Tenant": {team}}
 		for name, value := range metadata.Attributes() {
 			header.Set("Ce-"+name, value)
 		}
