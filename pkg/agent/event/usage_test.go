@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package event_test
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -43,5 +44,33 @@ func TestControllerConfirmsAWaitingUsageEvent(t *testing.T) {
 	}
 	if confirmed.Extensions()["sidenoteunconfirmed"] != nil || !strings.Contains(string(confirmed.Data()), "4712") {
 		t.Errorf("got %v, want the confirmed cost centre", confirmed)
+	}
+}
+
+// The default masking finds this key in a body, so it must also find it in the user of a body that is not logged.
+func TestUserOfAnUnloggedBodyIsMasked(t *testing.T) {
+	for user, want := range map[string]string{`{"api_key":"hunter2hunter2"}`: "", "ada": "ada"} {
+		b := event.NewBuilder(agentconfig.Settings{UsageEvents: true, Payload: agentconfig.PayloadAll}, event.Pod{})
+		for _, hasRequestEvent := range []bool{true, false} {
+			x := b.NewExchange(httptest.NewRequest(http.MethodPost, "/v1/chat/completions", nil), "id", time.Now())
+			x.SamplesBodies = true
+			data := fmt.Appendf(nil, `{"model":"m","user":%q}`, user)
+			body := &event.Body{ContentType: "application/json", Data: data, Size: int64(len(data)), Complete: true}
+			var events []*event.Event
+			if hasRequestEvent {
+				request, _ := b.Request(x, body)
+				events = append(events, request)
+			} else {
+				b.ReadForUsage(x, body, nil)
+			}
+			response := &event.Response{Status: http.StatusOK, Body: event.Body{Complete: true}}
+			b.ReadForUsage(x, &response.Body, response)
+
+			for _, e := range append(events, b.Usage(x, response)) {
+				if got := maps.Collect(event.Attributes(e))["userid"]; got != want {
+					t.Errorf("%s: got the user %q, want %q", e.Type(), got, want)
+				}
+			}
+		}
 	}
 }
