@@ -106,6 +106,21 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 	}
 }
 
+// A shared sink is no help to a binding whose usage events nobody sends.
+func TestOverriddenBindingLosesItsUsageEvents(t *testing.T) {
+	const withUsage = "spec: {logger: {usageEvents: true}}"
+	c := newClusterWithBoundServices(t, "iris")
+	c.put(NewClusterBinding("audit", withSink))
+	c.put(NewClusterBinding("billing", withSink, withUsage))
+	c.converge()
+	c.assertCondition("billing", apis.ConditionReady, "False", "sends no usage events", `set usageEvents: true in "audit"`)
+
+	c.patchBinding("audit", withUsage)
+	c.converge()
+	c.assertCondition("billing", apis.ConditionReady, "True")
+	c.assertProblems(c.bindingStatus("billing").Subjects[0].Problems, "SubjectsBound/SameSink")
+}
+
 // Whatever the cluster bans, a team is not told that its bodies are logged. A team that wants only the ban has it.
 func TestTeamBanUnderClusterBan(t *testing.T) {
 	for name, ban := range map[string]func(*fakeCluster){

@@ -51,7 +51,12 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 	}
 	if s.match != nil {
 		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.Logger(), Sink: b.Status.Sink}
-		if binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger) {
+		switch {
+		case !binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger):
+		case overridden.Logger.UsageEvents && !s.match.Logger.UsageEvents:
+			err.Message += ", and sends no usage events"
+			err.Remedy = fmt.Sprintf("set usageEvents: true in %q", s.match.Binding.Name)
+		default:
 			return notBound(bindingsv1beta1.ReasonSameSink, fixable.Error{Message: err.Message + "; it has the same sink"})
 		}
 	}
