@@ -113,6 +113,7 @@ func TestEveryValueIsMaskedAndRedacted(t *testing.T) {
 		`{"params":{},"params":{"url":"u","taskId":"1","token":"hidden"}}`,
 		`{"columns":[{"name":"other","name":"salary"}],"data":[["hidden"]],"data":[["hidden"]]}`,
 		`{"columns":[{"name":"salary","name":"other"}],"data":[["hidden"]]}`,
+		`{"name":"salary","key":"k1","value":"hidden"}`,
 		`{"a":{"name":"salary","name":"other","value":"hidden"},"b":{"name":"salary","name":7,"value":"hidden"}}`,
 		`{"parameters":{"feature_names":"salary","feature_names":"a"},"parameters":{},` +
 			`"inputs":[{"name":"x","shape":[1,1],"datatype":"BYTES","data":["hidden"]}]}`,

@@ -45,8 +45,7 @@ func (o *outline) isTensor() bool {
 func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 	o.isRead = true
 	var name jsonview.Value
-	var nameKey string
-	var overridden *Label // The label of the earlier values of a repeated nameKey.
+	var overridden *Label // The label of the earlier names, if there are several.
 	hasValues, hasRows := false, false
 	for key, value := range object.Fields() {
 		text := key.Str()
@@ -56,10 +55,10 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 		}
 		switch text {
 		case "name", "key", "Name", "Key", "NAME", "KEY":
-			if text == nameKey && name.IsString() {
+			if name.IsString() {
 				overridden = overridden.join(w.Matcher.Label(clipName(s.name.text), name.Str()))
 			}
-			name, nameKey = value, text
+			name = value
 		case "label", "field": // A form's options and a classifier's answers have these too.
 			if !w.isMasking && !name.Exists() {
 				name = value
