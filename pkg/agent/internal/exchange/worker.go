@@ -71,6 +71,7 @@ func (r *Recorder) Run(ctx context.Context) {
 			for len(r.jobs) > 0 {
 				processQueued(<-r.jobs)
 			}
+			r.countEarlyWithoutUsage()
 			return
 		}
 	}
