@@ -59,7 +59,12 @@ func (r *reportBuilder) checkExclusions(ctx context.Context, querier table.Queri
 	}
 	for _, hops := range groupByCounterparts(mix, leftOut, kept) {
 		// Count the rows that were left out, and not their weights, so that a sampling error causes no warning.
-		if int64(hops.leftOut.Total().Exchanges) > hops.kept.Total().Weight {
+		switch {
+		case int64(hops.leftOut.Total().Exchanges) <= hops.kept.Total().Weight:
+		case len(hops.kept) == 0, slices.Equal(hops.leftOut.Origins(), hops.kept.Origins()):
+			warn("The total may be too low, because no other hop has the requests that are left out at %s.",
+				describeTraffic(hops.leftOut))
+		default:
 			warn("The total may be too low, because more requests are left out at %s than stay at %s.",
 				describeTraffic(hops.leftOut), describeTraffic(hops.kept))
 		}

@@ -99,6 +99,17 @@ func TestTotalCountsEachRequestOnce(t *testing.T) {
 	}
 }
 
+func TestExclusionDoesNotCompareAHopWithItself(t *testing.T) {
+	var rows rowset.Rows
+	for i, route := range []string{"llama a/gateway/", "llama a/gateway/", "gpt a/gateway/"} {
+		rows = addRequest(rows, 10*i, route)
+	}
+	got := mustReport(t, rows, usage.Query{Filter: without(t, "model=llama")}).TotalCaveats()
+	if len(got) != 1 || !strings.Contains(got[0], "no other hop has the requests that are left out at a/gateway") {
+		t.Errorf("got %q, want a warning that no other hop has them", got)
+	}
+}
+
 func TestDoubtfulExclusionWarnsBesideTheTotal(t *testing.T) {
 	var rows rowset.Rows
 	for route, requests := range map[string]int{

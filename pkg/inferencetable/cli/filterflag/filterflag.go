@@ -57,6 +57,9 @@ func (f *Flags) AddTo(command *cobra.Command) {
 		if unknown.GetSpecifiedShortnames() != "" && command.Name() != "erase" {
 			err = fmt.Errorf("%w. To leave out a word, write 'input!:WORD' or 'output!:WORD'", err)
 		}
+		if flags.Lookup("without") != nil {
+			err = fmt.Errorf("%w. To count a request at only one hop, use --without", err)
+		}
 		if flags.Lookup("since").Hidden {
 			return fmt.Errorf("%w. To filter, use search text and --where NAME=VALUE", err)
 		}
