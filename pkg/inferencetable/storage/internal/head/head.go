@@ -218,10 +218,9 @@ func (h *Head) MayContain(period table.TimeRange) bool {
 // Stats describes the content of the head.
 type Stats struct {
 	// DiskBytes is the size of all files, except those in quarantine.
-	DiskBytes      int64
-	UnflushedRows  int
-	PendingEvents  int
-	ClosedSegments int
+	DiskBytes     int64
+	UnflushedRows int
+	PendingEvents int
 	// OldestUnflushed is when the oldest unflushed row was created, or zero if all rows are flushed.
 	OldestUnflushed time.Time
 	Counters
@@ -257,9 +256,6 @@ func (h *Head) Stats() Stats {
 			stats.OldestUnflushed = s.firstRowAt.Time()
 		}
 		stats.UnflushedRows += len(s.rows)
-		if s != h.openSegment() {
-			stats.ClosedSegments++
-		}
 	}
 	return stats
 }

@@ -223,7 +223,7 @@ func (s *script) listFiles(t *testing.T, containing string) {
 
 func (s *script) printStats() {
 	stats := s.head.Stats()
-	s.printf("rows=%d pending=%d closed=%d", stats.UnflushedRows, stats.PendingEvents, stats.ClosedSegments)
+	s.printf("rows=%d pending=%d closed=%d", stats.UnflushedRows, stats.PendingEvents, len(s.head.ClosedSegments()))
 	s.printf("%+v", stats.Counters)
 	if !stats.OldestUnflushed.IsZero() {
 		s.printf("oldest row: %s ago", s.now.Sub(stats.OldestUnflushed))
