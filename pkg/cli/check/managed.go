@@ -132,7 +132,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
 			result.Remedy = sentence(r.Remedy())
 		case r.lacksKey:
 			result = failuref("%s goes to a Revision whose sidecar is too old to have a key, and logs nothing: %s",
-				r.Source(), r.RevisionName).withRemedy("%s", m.newRevisionRemedy(r, "gets the current sidecar"))
+				r.Source(), r.RevisionName).withRemedy("%s", m.newRevisionRemedy(r))
 		case r.IsPinned || r.Percent == 0:
 			result.Remedy = sentence(r.Remedy())
 			if templateContainer == "" && m.agentDelay != "" {
@@ -171,8 +171,8 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 	return checkStuck(m.pods, m.Agents)
 }
 
-// newRevisionRemedy says how to replace the Revision of a route. effect completes "so that a new Revision".
-func (m *managedModel) newRevisionRemedy(r route, effect string) string {
+// newRevisionRemedy says how to replace the Revision of a route.
+func (m *managedModel) newRevisionRemedy(r route) string {
 	if r.IsPinned {
 		return sentence(r.Remedy())
 	}
@@ -180,5 +180,5 @@ func (m *managedModel) newRevisionRemedy(r route, effect string) string {
 	if selection.IsOwnedBySidenote(m.service) {
 		change = "set the annotation kubectl.kubernetes.io/restartedAt to a new value"
 	}
-	return sentence(change + ", so that a new Revision " + effect)
+	return sentence(change + ", so that a new Revision gets the current sidecar")
 }

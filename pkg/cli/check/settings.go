@@ -57,7 +57,7 @@ func (m *managedModel) checkIgnoredFields() (results []Result, revisions sets.Se
 			continue
 		}
 		revisions.Insert(r.RevisionName)
-		remedy := m.newRevisionRemedy(r, "gets the current sidecar")
+		remedy := m.newRevisionRemedy(r)
 		if r.container == queueProxyContainer {
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
 		}
