@@ -97,10 +97,7 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values, result 
 	if err := response.Error(); err != nil {
 		return err
 	}
-	body, err := response.Raw()
-	if err != nil {
-		return err
-	}
+	body, _ := response.Raw() // Its error is the one that Error has reported.
 	if raw, isRaw := result.(*[]byte); isRaw {
 		*raw = body
 		return nil
