@@ -53,8 +53,7 @@ func (s Resolver) ResolveSinks(
 	problems v1beta1.Problems,
 ) {
 	r := sinkResolver{
-		uriResolver:  s.uriResolver,
-		externalName: s.externalName,
+		Resolver:     s,
 		parent:       parent,
 		namespace:    loggedService.Namespace,
 		isSinkLoop:   isSinkLoop,
@@ -115,8 +114,7 @@ func (t sinkTarget) description() string {
 
 // sinkResolver resolves the sinks of one logged Service. See Resolver.ResolveSinks for its fields.
 type sinkResolver struct {
-	uriResolver  *resolver.URIResolver
-	externalName externalNameFunc
+	Resolver
 	parent       any
 	namespace    string
 	isSinkLoop   func(*apis.URL) bool
