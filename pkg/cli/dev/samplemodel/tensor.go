@@ -45,10 +45,7 @@ func DecodeTensor(datatype string, raw []byte) ([]float64, error) {
 
 // EncodeFP64 returns the binary form of an FP64 tensor.
 func EncodeFP64(values []float64) []byte {
-	raw := make([]byte, 0, elementBytes["FP64"]*len(values))
-	for _, value := range values {
-		raw = binary.LittleEndian.AppendUint64(raw, math.Float64bits(value))
-	}
+	raw, _ := binary.Append(nil, binary.LittleEndian, values) // It fails only for a type without a fixed size.
 	return raw
 }
 
