@@ -109,7 +109,15 @@ func (s *suite) addScoreCondition(filter *table.Filter, anchor *row) {
 }
 
 func (s *suite) checkScoreNames() error {
-	return repeat(s, s.randomFilter, func(filter table.Filter) error {
+	// Few random filters leave only one of the names.
+	withOneScore := s.model.keep(func(r *row) bool { return len(r.scores) == 1 })
+	newFilter := func() table.Filter {
+		if len(withOneScore) > 0 && oneIn(s.random, 8) {
+			return table.Filter{}.With(table.CorrelationIDColumn.Name, pick(s.random, withOneScore...).CorrelationID)
+		}
+		return s.randomFilter()
+	}
+	return repeat(s, newFilter, func(filter table.Filter) error {
 		rows := s.model.matching(filter)
 		want := make(map[string]bool)
 		for _, r := range rows {
