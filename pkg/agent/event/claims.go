@@ -62,9 +62,8 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 // isConfigured reports whether the settings define the named attribute, from any source.
 func isConfigured(settings *agentconfig.Settings, name string) bool {
 	_, isMetadata := settings.Metadata[name]
-	_, isHeader := settings.Headers[name]
-	_, isField := settings.Fields[name]
-	return isMetadata || isHeader || isField
+	_, hasSource := settings.Source(name)
+	return isMetadata || hasSource
 }
 
 // splitAttributes returns the attributes of e and, separately, the names that its omittedattributes lists.

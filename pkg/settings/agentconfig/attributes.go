@@ -8,14 +8,16 @@ package agentconfig
 import (
 	"errors"
 	"maps"
+	"net/http"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// RequestAttribute is an attribute whose value comes from each request. Either Header or Field is set.
+// RequestAttribute is an attribute whose value comes from each request.
 type RequestAttribute struct {
-	Name, Header, Field string
+	Name string
+	metadata.Source
 }
 
 // RequestAttributes returns Headers and then Fields as one list, each sorted by name.
@@ -28,6 +30,28 @@ func (s Settings) RequestAttributes() []RequestAttribute {
 		attributes = append(attributes, RequestAttribute{Name: name, Field: s.Fields[name]})
 	}
 	return attributes
+}
+
+// Source returns the source of the named attribute, if that is one of RequestAttributes.
+func (s *Settings) Source(name string) (source metadata.Source, exists bool) {
+	source = metadata.Source{Header: s.Headers[name], Field: s.Fields[name]}
+	return source, source != metadata.Source{}
+}
+
+// AddSource adds one of RequestAttributes.
+func (s *Settings) AddSource(name string, source metadata.Source) {
+	if source.Header != "" {
+		put(&s.Headers, name, http.CanonicalHeaderKey(source.Header))
+	} else {
+		put(&s.Fields, name, source.Field)
+	}
+}
+
+func put[V any](values *map[string]V, name string, value V) {
+	if *values == nil {
+		*values = make(map[string]V)
+	}
+	(*values)[name] = value
 }
 
 // Sends reports whether events can carry an attribute. A field needs bodies, and a client cannot override Metadata.

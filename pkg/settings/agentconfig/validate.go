@@ -95,9 +95,16 @@ var (
 				WithRemedy("use the profile sidenote, or remove usageEvents")
 )
 
-// ErrFieldWithoutRequest means that an attribute comes from a field of the request, which ModeResponse does not read.
-var ErrFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
+var errFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
 	WithRemedy("use the mode all, or take the attribute from a header")
+
+// ValidateSource returns an error if a source is invalid, or if the settings never read it.
+func (s Settings) ValidateSource(source metadata.Source) error {
+	if source.Field != "" && s.Mode == ModeResponse {
+		return errFieldWithoutRequest
+	}
+	return source.Validate()
+}
 
 func (s Settings) validateRequestAttributes() error {
 	var errs []error
@@ -108,12 +115,10 @@ func (s Settings) validateRequestAttributes() error {
 		case isHeader && attribute.Field != "":
 			errs = append(errs,
 				fixable.Errorf("fields: attribute %q is also in headers", attribute.Name).WithRemedy("remove one of the two"))
-		case isHeader:
-			errs = append(errs, metadata.ValidateHeader(attribute.Header))
-		case s.Mode == ModeResponse:
-			return fmt.Errorf("fields: %w", ErrFieldWithoutRequest)
+		case !isHeader && s.Mode == ModeResponse:
+			return fmt.Errorf("fields: %w", errFieldWithoutRequest)
 		default:
-			errs = append(errs, metadata.ValidateField(attribute.Field))
+			errs = append(errs, attribute.Validate())
 		}
 	}
 	if len(attributes) > metadata.MaxAttributes {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package loggerspec
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -108,7 +107,7 @@ func applyFragment(
 		}
 	}
 	for _, attribute := range settings.RequestAttributes() {
-		source := cmp.Or(attribute.Header, attribute.Field)
+		source := attribute.Key()
 		if pattern, isDenied := denied.Match(source); isDenied {
 			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", source, pattern))
 		}

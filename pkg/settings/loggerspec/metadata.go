@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -76,10 +75,8 @@ func (e metadataEntry) String() string {
 		return "namespace annotation " + e.NamespaceAnnotation
 	case e.NamespaceLabel != "":
 		return "namespace label " + e.NamespaceLabel
-	case e.Header != "":
-		return "header " + e.Header
-	case e.Field != "":
-		return "field " + e.Field
+	case e.Key() != "":
+		return e.Kinds()[0] + " " + e.Key()
 	case e.Annotation != "":
 		return e.Annotation
 	default:
@@ -89,35 +86,15 @@ func (e metadataEntry) String() string {
 
 // sourceKinds returns the JSON names of the source fields that are set. A valid entry has exactly one.
 func (e metadataEntry) sourceKinds() []string {
-	var kinds []string
-	if e.Annotation != "" {
-		kinds = append(kinds, "annotation")
-	}
-	if e.Label != "" {
-		kinds = append(kinds, "label")
-	}
-	if e.NamespaceAnnotation != "" {
-		kinds = append(kinds, "namespaceAnnotation")
-	}
-	if e.NamespaceLabel != "" {
-		kinds = append(kinds, "namespaceLabel")
-	}
-	if e.Header != "" {
-		kinds = append(kinds, "header")
-	}
-	if e.Field != "" {
-		kinds = append(kinds, "field")
-	}
-	if e.Value != "" {
-		kinds = append(kinds, "value")
-	}
-	return kinds
+	kinds := metadata.SetKinds("annotation", e.Annotation, "label", e.Label,
+		"namespaceAnnotation", e.NamespaceAnnotation, "namespaceLabel", e.NamespaceLabel)
+	return slices.Concat(kinds, e.Kinds(), metadata.SetKinds("value", e.Value))
 }
 
 // sourceKey returns the annotation key, label key, header name or field of an entry with a single source. It is empty
 // for a literal value.
 func (e metadataEntry) sourceKey() string {
-	return cmp.Or(e.Annotation, e.Label, e.NamespaceAnnotation, e.NamespaceLabel, e.Header, e.Field)
+	return cmp.Or(e.Annotation, e.Label, e.NamespaceAnnotation, e.NamespaceLabel, e.Key())
 }
 
 func (e metadataEntry) isFromNamespace() bool {
@@ -315,16 +292,10 @@ func (r *resolver) validateNames(entry metadataEntry) bool {
 		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), r.renameRemedy(entry), entry.position)
 		return false
 	}
-	var err error
-	switch {
-	case entry.Header != "":
-		err = metadata.ValidateHeader(entry.Header)
-	case entry.Field != "" && r.spec.Mode == agentconfig.ModeResponse:
-		err = agentconfig.ErrFieldWithoutRequest
-	case entry.Field != "":
-		err = metadata.ValidateField(entry.Field)
+	if entry.Source == (metadata.Source{}) {
+		return true
 	}
-	if err != nil {
+	if err := r.settings.ValidateSource(entry.Source); err != nil {
 		r.rejectError(AttributeMissing, fmt.Errorf("%s: %w", entry, err), entry.position)
 		return false
 	}
@@ -342,12 +313,10 @@ func (r *resolver) renameRemedy(entry metadataEntry) string {
 
 // addEntry adds the attribute of a valid entry that is not a pattern, or records why it cannot be added.
 func (r *metadataResolver) addEntry(entry metadataEntry) {
-	if entry.Header != "" {
-		addRequestEntry(r.attributes, &r.settings.Headers, entry.Attribute, http.CanonicalHeaderKey(entry.Header))
-		return
-	}
-	if entry.Field != "" {
-		addRequestEntry(r.attributes, &r.settings.Fields, entry.Attribute, entry.Field)
+	if entry.Key() != "" {
+		r.settings.AddSource(entry.Attribute, entry.Source)
+		// A placeholder makes it count toward the maximum number of attributes, which the caller has checked.
+		_ = r.attributes.Add(entry.Attribute, "")
 		return
 	}
 
@@ -375,16 +344,6 @@ func (r *metadataResolver) addEntry(entry metadataEntry) {
 			Blocking: true,
 		})
 	}
-}
-
-// addRequestEntry adds to sources an attribute whose value comes from each request. An empty placeholder in attributes
-// makes the attribute count toward the maximum number of attributes.
-func addRequestEntry(attributes metadata.Set, sources *map[string]string, name, source string) {
-	if *sources == nil {
-		*sources = make(map[string]string)
-	}
-	(*sources)[name] = source
-	_ = attributes.Add(name, "") // The caller has checked the name and the count.
 }
 
 // lookupValue returns the value of an annotation, label or literal entry. objectField is the path of the annotation

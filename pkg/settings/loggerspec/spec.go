@@ -9,7 +9,10 @@ SPDX-License-Identifier: Apache-2.0
 // Resolve, so they cannot disagree about it. The package does no I/O and no logging.
 package loggerspec
 
-import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+import (
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
 
 // Spec is the part of a logger that does not depend on Kubernetes or Knative types. The cluster API has additional
 // fields, such as the resources of the sidecar container.
@@ -209,18 +212,9 @@ type MetadataSource struct {
 	// reaches every Revision.
 	// +optional
 	NamespaceLabel string `json:"namespaceLabel,omitempty"`
-	// Header is the case-insensitive name of a request header. If the request has the header, its value is added to both
-	// the request and the response event. Header values count toward the 4 KiB limit, after the fixed values. Headers
-	// that carry credentials are rejected: Authorization, Proxy-Authorization, Cookie, Set-Cookie, and any that match the
-	// cluster's deny list.
-	// +optional
-	Header string `json:"header,omitempty"`
-	// Field is the dotted path of a string, number or boolean in a JSON request, such as metadata.feature. If the request
-	// has the field, its value is added to both the request and the response event, unless payload is None. Field values
-	// count toward the 4 KiB limit, after header values. The attribute cannot be used in sampling.by, or with the mode
-	// response. A path that matches the cluster's deny list is rejected.
-	// +optional
-	Field string `json:"field,omitempty"`
+
+	metadata.Source `json:",inline"`
+
 	// Value is a literal value: a single line of at most 1 KiB.
 	// +optional
 	Value string `json:"value,omitempty"`
