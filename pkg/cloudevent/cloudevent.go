@@ -96,7 +96,7 @@ const (
 	SessionID         = "sessionid"         // The user's session.
 	ThreadID          = "threadid"          // One history within a session, such as a sub-agent's.
 	ParentThreadID    = "parentthreadid"    // The ThreadID or SessionID of a sub-agent's caller.
-	BodyAttributes    = "bodyattributes"    // The attributes from the request body: userid=metadata.user_id.
+	BodyAttributes    = "bodyattributes"    // The attributes from a body: userid=metadata.user_id.
 )
 
 // The extensions that describe the outcome.
@@ -118,6 +118,9 @@ const (
 	Merged             = "merged"             // Why a stream was merged although its frames were requested.
 	InferenceHeaderLen = "inferenceheaderlen" // The bytes of JSON that precede binary tensors.
 )
+
+// ResponseFieldPrefix precedes the path of a response's field in BodyAttributes. No valid path begins with it.
+const ResponseFieldPrefix = "~response."
 
 // RedactedData stands for the event's data in the attribute Redacted.
 const RedactedData = "data"

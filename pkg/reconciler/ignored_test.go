@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -31,7 +32,7 @@ func (c *fakeCluster) forgetSettingsVersion(name string, generation int) {
 		&c.services[name].Spec.Template.ObjectMeta, &c.revisions[revisionName(name, generation)].ObjectMeta,
 	} {
 		record := object.Annotations[bindings.RecordAnnotationKey]
-		object.Annotations[bindings.RecordAnnotationKey] = strings.Replace(record, `,"settingsVersion":1`, "", 1)
+		object.Annotations[bindings.RecordAnnotationKey] = strings.Replace(record, fmt.Sprintf(`,"settingsVersion":%d`, agentconfig.SettingsVersion), "", 1)
 	}
 	c.putService(c.services[name]) // Updates the informer's copy.
 }
@@ -104,4 +105,16 @@ func TestInferenceServiceNamesTheRevisionThatIgnoresFields(t *testing.T) {
 	c.assertRevisionCount(1, predictorName)
 	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/FieldsIgnored", revisionName(predictorName, 1), "usageEvents")
 	c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+}
+
+func TestStatusNamesTheRevisionThatIgnoresSources(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.forgetSettingsVersion("iris", 2)
+	c.config.Agent.Image = upgradedImage
+	c.patchBinding(bindingName,
+		"spec: {logger: {metadata: [{attribute: a, responseField: score, scale: 10}, {attribute: b, baggage: b}]}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "baggage and responseField")
+	c.assertCondition(bindingName, apis.ConditionReady, "True")
+	c.assertEqual("scale", c.pollSettings("iris").Sources["a"].Scale, int32(10))
 }

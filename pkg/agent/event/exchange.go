@@ -78,6 +78,12 @@ type Exchange struct {
 	// large or unreadable, which includes all fields until Builder.Request has read them.
 	requestAttributes []Attribute
 	omittedAttributes []string
+	// bodyAttributes has "&name=path" for those of requestAttributes that come from a field.
+	bodyAttributes string
+	// responseFields and responseHeaders are what the response has for attributes, which take responseValueBytes.
+	responseFields     payload.FieldValues
+	responseHeaders    map[string]string
+	responseValueBytes int
 	// remainingBytes is what requestAttributes leave of the metadata size limit.
 	remainingBytes int
 	// maxValueBytes is an upper bound for the values of requestAttributes. Builder.Request does not change it.
@@ -158,9 +164,9 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	// Count omitted attributes too. That more than covers the memory for their names in omittedattributes.
 	exchange.maxExtensions += len(exchange.omittedAttributes)
 	exchange.maxValueBytes = valueBytes(exchange.requestAttributes)
-	if len(b.fieldPaths) > 0 {
+	if len(b.fieldPaths) > 0 || len(b.responseAttributes) > 0 {
 		exchange.maxValueBytes += int64(exchange.remainingBytes)
-		exchange.maxExtensions++ // bodyattributes
+		exchange.maxExtensions += len(b.responseAttributes) + 1 // With bodyattributes.
 	}
 	if request.URL.RawQuery != "" {
 		exchange.maxExtensions++ // urlquerypartial
@@ -193,8 +199,8 @@ func (b *Builder) Adopt(recorded *Exchange, request *http.Request) *Exchange {
 // SamplingKey returns the request's value for the attribute of sampling.by, or an empty string if there is none. Of a
 // traceparent it returns the trace ID, because the span ID changes from hop to hop.
 func (b *Builder) SamplingKey(request *http.Request) string {
-	for _, name := range b.samplingHeaders {
-		value := headerValue(request, http.CanonicalHeaderKey(name))
+	for _, source := range b.samplingSources {
+		value, _ := requestValue(request, source)
 		if metadata.IsValidTraceParent(value) {
 			return strings.Split(value, "-")[1]
 		}
@@ -207,9 +213,9 @@ func (b *Builder) SamplingKey(request *http.Request) string {
 
 var shedGroupSeed = maphash.MakeSeed()
 
-// ShedGroup returns a hash of the attributes that the logger takes from the headers of an exchange. It must be called
-// before any event is built. Settings that list other headers give other groups, because nothing is known about the
-// values that earlier exchanges had in those.
+// ShedGroup returns a hash of the attributes that the logger takes from the headers and the baggage of a request. It
+// must be called before any event is built. Settings that list others give other groups, because nothing is known about
+// the values that earlier exchanges had in those.
 func (b *Builder) ShedGroup(x *Exchange) uint64 {
 	var hash maphash.Hash
 	hash.SetSeed(shedGroupSeed)
@@ -296,30 +302,18 @@ func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
 		if source.Field != "" {
 			x.omittedAttributes = append(x.omittedAttributes, source.Name)
 		} else {
-			b.addRequestAttribute(x, source.Name, headerValue(request, source.Header), 0)
+			value, isRead := requestValue(request, source.Source)
+			b.addAttribute(x, source, value, isRead)
 		}
 	}
 }
 
-// addRequestAttribute skips an empty or denied value, and lists one as omitted if it is invalid or too large.
-func (b *Builder) addRequestAttribute(x *Exchange, name, value string, extraBytes int) (isAdded bool) {
-	isValid := metadata.ValidateValue(value) == nil
-	isDenied := isValid && b.isDenied(value)
-	if value == "" || isDenied {
-		return false
+// requestValue returns the value of a header or of a baggage member, and whether it could be decoded.
+func requestValue(request *http.Request, source metadata.Source) (value string, isRead bool) {
+	if source.Baggage != "" {
+		return metadata.BaggageValue(headerValue(request, metadata.BaggageHeader), source.Baggage)
 	}
-	size := metadata.Size(name, value) + extraBytes
-	freeBytes := x.remainingBytes
-	if reserved := b.settings.ReservedAttributes; len(reserved) > 0 && !slices.Contains(reserved, name) {
-		freeBytes -= metadata.ReservedBytes
-	}
-	if !isValid || size > freeBytes {
-		x.omittedAttributes = append(x.omittedAttributes, name)
-		return false
-	}
-	x.remainingBytes -= size
-	x.requestAttributes = appendAttribute(x.requestAttributes, name, strings.Clone(value))
-	return true
+	return headerValue(request, source.Header), true
 }
 
 // headerValue returns the comma-separated values of a header, given its canonical name.
@@ -376,13 +370,14 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
-	return Overhead(extensions) + x.stringBytes() + x.maxValueBytes + x.RetainedBytes
+	return Overhead(extensions) + x.stringBytes() + x.maxValueBytes + x.RetainedBytes + body.headerBytes
 }
 
 // BuiltEventOverhead is like EventOverhead, but counts the actual extensions of e instead of an upper bound.
 func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 	const laterExtensions = 1 // agentsequence
-	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes() + valueBytes(x.requestAttributes)
+	values := valueBytes(x.requestAttributes) + int64(len(x.bodyAttributes)+x.responseValueBytes)
+	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes() + values
 }
 
 func (x *Exchange) stringBytes() int64 {

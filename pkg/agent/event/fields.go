@@ -12,6 +12,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // FieldPaths returns the fields of a request that become attributes. The caller must not modify the result.
@@ -19,39 +21,84 @@ func (b *Builder) FieldPaths() []string {
 	return b.fieldPaths
 }
 
-// readFields returns the values of the configured fields in a request. data is as much of it as could be decoded.
-func (b *Builder) readFields(body *Body, data []byte, omittedReason string) payload.FieldValues {
+// ResponseSources returns the fields and the headers of a response that become attributes, which must not be modified.
+func (b *Builder) ResponseSources() (paths, headers []string) {
+	return b.responsePaths, b.responseHeaders
+}
+
+// readFields returns the values at paths in a body. data is as much of it as could be decoded.
+func readFields(paths []string, body *Body, data []byte, omittedReason string) payload.FieldValues {
 	if jsonBytes, err := strconv.Atoi(body.InferenceHeaderLength); err == nil && jsonBytes > 0 {
 		data = data[:min(len(data), jsonBytes)] // The binary tensors that follow may hold JSON too.
 	}
 	isWhole := omittedReason == "" || isShortened(omittedReason)
 	switch {
 	case isWhole && len(data) == 0:
-		return payload.ReadFields([]byte("{}"), b.fieldPaths) // An empty body lacks every field.
+		return payload.ReadFields([]byte("{}"), paths) // An empty body lacks every field.
 	case isWhole:
-		return payload.ReadFields(data, b.fieldPaths)
+		return payload.ReadFields(data, paths)
 	case body.ScannedFields != nil:
 		return body.ScannedFields
 	default:
-		return payload.ReadPartialFields(data, b.fieldPaths)
+		return payload.ReadPartialFields(data, paths)
 	}
 }
 
-// addFieldAttributes adds the attributes for the fields that could be read, followed by bodyattributes.
+// addFieldAttributes adds the attributes for the fields of a request that could be read.
 func (b *Builder) addFieldAttributes(x *Exchange, values payload.FieldValues) {
-	var sources []string
-	for _, attribute := range b.requestAttributes {
-		value, isRead := values[attribute.Field]
-		if !isRead {
-			continue
-		}
-		x.omittedAttributes = slices.DeleteFunc(x.omittedAttributes, func(name string) bool { return name == attribute.Name })
-		source := attribute.Name + "=" + attribute.Field // A valid name or path needs no escapes.
-		if b.addRequestAttribute(x, attribute.Name, value, len(source)+len("&")) {
-			sources = append(sources, source)
+	for _, source := range b.requestAttributes {
+		if value, isRead := values[source.Field]; isRead {
+			x.omittedAttributes = slices.DeleteFunc(x.omittedAttributes, func(name string) bool { return name == source.Name })
+			b.addAttribute(x, source, value, true)
 		}
 	}
-	x.requestAttributes = appendAttribute(x.requestAttributes, cloudevent.BodyAttributes, strings.Join(sources, "&"))
+}
+
+// withResponseAttributes returns a copy of an exchange that also has the attributes from its response. It is a copy
+// because a held request may be read after its response.
+func (b *Builder) withResponseAttributes(exchange *Exchange) *Exchange {
+	x := *exchange
+	x.requestAttributes, x.omittedAttributes = slices.Clip(x.requestAttributes), slices.Clip(x.omittedAttributes)
+	for _, source := range b.responseAttributes {
+		value, isRead := x.responseHeaders[source.ResponseHeader], true
+		if source.ResponseField != "" {
+			value, isRead = x.responseFields[source.ResponseField]
+		}
+		b.addAttribute(&x, source, value, isRead)
+	}
+	exchange.responseValueBytes = exchange.remainingBytes - x.remainingBytes
+	return &x
+}
+
+// addAttribute skips an empty or denied value, and lists one as omitted if it is unread, invalid or too large.
+func (b *Builder) addAttribute(x *Exchange, source agentconfig.RequestAttribute, value string, isRead bool) {
+	isValid := isRead && metadata.ValidateValue(value) == nil
+	if isValid && (value == "" || b.isDenied(value)) {
+		return
+	}
+	// A value that redaction will replace stays as it is, because no pattern would match it after scaling.
+	if isValid && source.Scale != 0 && (source.Path() == "" || b.redactor.Field(source.Path(), value) == value) {
+		value, isValid = metadata.Scale(value, source.Scale)
+	}
+
+	var entry string // A valid name or path needs no escapes.
+	if source.Field != "" {
+		entry = "&" + source.Name + "=" + source.Field
+	} else if source.ResponseField != "" {
+		entry = "&" + source.Name + "=" + cloudevent.ResponseFieldPrefix + source.ResponseField
+	}
+	size := metadata.Size(source.Name, value) + len(entry)
+	freeBytes := x.remainingBytes
+	if reserved := b.settings.ReservedAttributes; len(reserved) > 0 && !slices.Contains(reserved, source.Name) {
+		freeBytes -= metadata.ReservedBytes
+	}
+	if !isValid || size > freeBytes {
+		x.omittedAttributes = append(x.omittedAttributes, source.Name)
+		return
+	}
+	x.remainingBytes -= size
+	x.requestAttributes = appendAttribute(x.requestAttributes, source.Name, strings.Clone(value))
+	x.bodyAttributes += entry
 }
 
 func (b *Builder) isDenied(value string) bool {

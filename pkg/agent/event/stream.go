@@ -36,14 +36,14 @@ func (b *Builder) mergesStreams() bool {
 }
 
 // canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an unsampled
-// exchange, which has a body only if it fails, because failures are not merged.
+// exchange, which has a body only if it fails, because failures are not merged. Attributes from its fields need it too.
 func (b *Builder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
 	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() &&
 		b.settings.Mode != agentconfig.ModeRequest
 	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
-	return mayBeLLM && canStream && sendsBody
+	return mayBeLLM && canStream && (sendsBody || len(b.responsePaths) > 0)
 }
 
 // readResponseMetadata sets c.decoded, and c.stream if the response may be merged. decodeErr is the error from
@@ -71,7 +71,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		c.data = nil
 		c.stream = b.NewStream(exchange, c.contentType)
 		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
-	case b.mergesStreams() && mayDecode && b.canMerge(exchange) && isCapturedInFull &&
+	case (b.mergesStreams() || len(b.responsePaths) > 0) && mayDecode && b.canMerge(exchange) && isCapturedInFull &&
 		!bodyparse.IsOneObject(c.contentType, c.data):
 		c.stream = b.NewStream(exchange, c.contentType)
 		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
@@ -152,11 +152,11 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	framesDoNotFit := reason == OmittedSize || reason == OmittedMemory
 	canMergeAsRequested := isRequested && reason == ""
 	if framesDoNotFit || canMergeAsRequested {
-		if merged, ok := c.merge(response); ok {
+		if c.merge(response) {
 			if !isRequested {
 				c.mergedReason = reason
 			}
-			c.data = merged
+			c.data = c.merged
 			c.contentType = contentTypeJSON
 			c.omittedReason = ""
 			if c.stream.LacksLogProbabilities() {
@@ -172,10 +172,10 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	}
 }
 
-// merge returns the merged form of the stream, if there is one and the memory limit allows it.
-func (c *content) merge(response *Response) (merged []byte, ok bool) {
-	if c.stream == nil || !c.stream.IsMerging() {
-		return nil, false
+// merge sets c.merged, if the stream has a merged form and the memory limit allows it.
+func (c *content) merge(response *Response) (ok bool) {
+	if c.merged != nil || c.stream == nil || !c.stream.IsMerging() {
+		return c.merged != nil
 	}
 
 	usedBytes := c.decompressedBytes(&response.Body)
@@ -184,10 +184,12 @@ func (c *content) merge(response *Response) (merged []byte, ok bool) {
 	}
 	// Reserve memory for the merged JSON, which is normally smaller than the decoder's state.
 	if !response.reserve(usedBytes + c.stream.MemoryBytes()) {
-		return nil, false
+		return false
 	}
-	merged, err := c.stream.Merged()
-	return merged, err == nil && response.reserve(usedBytes+int64(cap(merged)))
+	if merged, err := c.stream.Merged(); err == nil && response.reserve(usedBytes+int64(cap(merged))) {
+		c.merged = merged
+	}
+	return c.merged != nil
 }
 
 // decompressedBytes returns the memory that c.data takes in addition to the captured body.

@@ -34,7 +34,10 @@ func (s *Snapshot) eventSets(m *Model, settings agentconfig.Settings) (exchanges
 	for _, reported := range m.reportedSettings() {
 		unknown = slices.Concat(unknown, reported.Metadata, reported.RequestAttributes)
 	}
-	unknown = slices.DeleteFunc(unknown, func(name string) bool { return settings.Metadata[name] != "" })
+	unknown = slices.DeleteFunc(unknown, func(name string) bool {
+		source, _ := settings.Source(name)
+		return settings.Metadata[name] != "" || source.IsResponse() // The templates say which events have these.
+	})
 	settings.Metadata = maps.Clone(settings.Metadata)
 	maps.DeleteFunc(settings.Metadata, func(name, _ string) bool { return m.omits(name) })
 	isInMemory := s.findBroker(s.sinkDestination(m)).isInMemory()

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"net/http"
@@ -14,13 +15,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// RequestAttribute is an attribute whose value comes from each request.
+// RequestAttribute is an attribute whose value comes from each request, or from its response.
 type RequestAttribute struct {
 	Name string
 	metadata.Source
 }
 
-// RequestAttributes returns Headers and then Fields as one list, each sorted by name.
+// RequestAttributes returns Headers, Fields and then Sources as one list, each sorted by name.
 func (s Settings) RequestAttributes() []RequestAttribute {
 	var attributes []RequestAttribute
 	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
@@ -29,21 +30,27 @@ func (s Settings) RequestAttributes() []RequestAttribute {
 	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 		attributes = append(attributes, RequestAttribute{Name: name, Field: s.Fields[name]})
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.Sources)) {
+		attributes = append(attributes, RequestAttribute{Name: name, Source: s.Sources[name]})
+	}
 	return attributes
 }
 
 // Source returns the source of the named attribute, if that is one of RequestAttributes.
 func (s *Settings) Source(name string) (source metadata.Source, exists bool) {
-	source = metadata.Source{Header: s.Headers[name], Field: s.Fields[name]}
+	source = cmp.Or(s.Sources[name], metadata.Source{Header: s.Headers[name], Field: s.Fields[name]})
 	return source, source != metadata.Source{}
 }
 
-// AddSource adds one of RequestAttributes.
+// AddSource adds one of RequestAttributes. It uses the short forms if it can, because every sidecar knows them.
 func (s *Settings) AddSource(name string, source metadata.Source) {
-	if source.Header != "" {
+	switch source {
+	case metadata.Source{Header: source.Header}:
 		put(&s.Headers, name, http.CanonicalHeaderKey(source.Header))
-	} else {
+	case metadata.Source{Field: source.Field}:
 		put(&s.Fields, name, source.Field)
+	default:
+		put(&s.Sources, name, source)
 	}
 }
 
@@ -58,7 +65,7 @@ func put[V any](values *map[string]V, name string, value V) {
 func (s Settings) Sends(attribute RequestAttribute) bool {
 	_, isFixed := s.Metadata[attribute.Name]
 	hasBodies := s.Payload == "" || s.Payload == PayloadAll
-	return !isFixed && (attribute.Field == "" || hasBodies)
+	return !isFixed && (attribute.Path() == "" || hasBodies)
 }
 
 // RequestAttributeNames returns the names of the request attributes that events can carry.
@@ -72,26 +79,29 @@ func (s Settings) RequestAttributeNames() []string {
 	return names
 }
 
-// SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
+// SamplingSources returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
 // if By is empty. It returns an error if no header provides the attribute.
 //
 // The result does not depend on Payload, Profile or the deny lists, which can keep the attribute out of events. The
 // sidecars along a request's path must make the same sampling decision, even if they differ in those settings.
-func (s Settings) SamplingHeaders() ([]string, error) {
+func (s Settings) SamplingSources() (sources []metadata.Source, _ error) {
 	attribute := s.Sampling.By
 	if attribute == "" {
 		return nil, nil
 	}
 
-	headers := metadata.BuiltInHeaders(attribute)
-	if header, isMapped := s.Headers[attribute]; isMapped {
-		headers = []string{header}
+	for _, header := range metadata.BuiltInHeaders(attribute) {
+		sources = append(sources, metadata.Source{Header: header})
+	}
+	source, isMapped := s.Source(attribute)
+	if isMapped {
+		source.Header = http.CanonicalHeaderKey(source.Header)
+		sources = []metadata.Source{source}
 	}
 	_, isFixed := s.Metadata[attribute]
-	_, isField := s.Fields[attribute]
-	if isFixed || isField || len(headers) == 0 {
+	if isFixed || source.Field != "" || source.IsResponse() || len(sources) == 0 {
 		return nil, errors.New("the attribute must come from a request header, because a request is sampled on arrival: " +
 			"map a header to it, or use sessionid, threadid, requestid, clientrequestid or traceparent")
 	}
-	return headers, nil
+	return sources, nil
 }

@@ -7,6 +7,7 @@ package agentconfig
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const (
@@ -50,9 +53,11 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	settings.Metadata = maps.Clone(s.Metadata)
 	settings.Headers = maps.Clone(s.Headers)
 	settings.Fields = maps.Clone(s.Fields)
+	settings.Sources = maps.Clone(s.Sources)
 	fields := fieldDecoder{unknownFields: slices.Clone(s.UnknownFields)}
 	err := fields.decode(&document, reflect.ValueOf(&settings).Elem(), nil)
 	settings.UnknownFields = fields.unknownFields
+	settings.Sampling.By, settings.SamplingBySource = cmp.Or(settings.SamplingBySource, settings.Sampling.By), ""
 	switch {
 	case fields.hasUnknownRule && settings.allowsBodies():
 		settings.Payload = PayloadRestricted
@@ -112,10 +117,11 @@ func (d *fieldDecoder) decode(node *yaml.Node, target reflect.Value, path []stri
 
 	var children map[string]yaml.Node
 	var isValid bool
-	switch target.Kind() {
-	case reflect.Struct:
+	switch {
+	case target.Kind() == reflect.Struct, target.Type() == reflect.TypeFor[map[string]metadata.Source]():
 		isValid = node.Decode(&children) == nil
-	case reflect.Float64:
+	case target.Kind() == reflect.Int32 && node.ShortTag() != "!!int": // Package yaml would truncate a scale of 0.5.
+	case target.Kind() == reflect.Float64:
 		// Accept a quoted percentage too, as in the CRDs. Reject 0, which would be read as unset and so as 100 percent.
 		var text string
 		_ = node.Decode(&text) // On an error, text stays empty, which is not a number.
@@ -135,6 +141,12 @@ func (d *fieldDecoder) decode(node *yaml.Node, target reflect.Value, path []stri
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(children)) {
 		fieldPath := slices.Concat(path, []string{printableKey.FindString(key)})
+		if sources, isSources := target.Addr().Interface().(*map[string]metadata.Source); isSources {
+			var source metadata.Source
+			errs = append(errs, d.decode(new(children[key]), reflect.ValueOf(&source).Elem(), fieldPath))
+			put(sources, key, source)
+			continue
+		}
 		if index, isKnown := fieldIndexes(target.Type())[key]; isKnown {
 			errs = append(errs, d.decode(new(children[key]), target.Field(index), fieldPath))
 			continue

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Settings control which events an agent creates and where it delivers them. The settings server serves them as YAML
@@ -37,7 +39,9 @@ type Settings struct {
 	// Fields maps the name of an extension attribute to the field of a JSON request that provides its value, as a dotted
 	// path such as metadata.feature. A field is a part of the body, so these attributes are sent only with PayloadAll.
 	Fields map[string]string `yaml:"fields,omitempty" url:"yes"`
-	// ReservedAttributes names those of Headers and Fields for which the others leave metadata.ReservedBytes free. Only
+	// Sources maps the name of an extension attribute to any source. Headers and Fields are short forms of it.
+	Sources map[string]metadata.Source `yaml:"sources,omitempty" url:"yes"`
+	// ReservedAttributes names the RequestAttributes for which the others leave metadata.ReservedBytes free. Only
 	// the control plane sets the field.
 	ReservedAttributes []string `yaml:"reservedAttributes,omitempty" url:"no"`
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
@@ -45,7 +49,7 @@ type Settings struct {
 	KServeHeaders []string `yaml:"-"`
 	// LogsAllResponses makes the kserve profile send responses of any status. It is set only from KServe's arguments.
 	LogsAllResponses bool `yaml:"-"`
-	// DeniedValues are regular expressions. An attribute from Metadata, Headers or Fields is dropped if its value
+	// DeniedValues are regular expressions. An attribute from Metadata or RequestAttributes is dropped if its value
 	// matches one of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty" url:"no"`
 	// DeniedHeaders are the session headers of coding agents that must not become attributes.
@@ -93,6 +97,9 @@ type Settings struct {
 	AllowsLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
+	// SamplingBySource stands for Sampling.By in encoded settings if that names one of Sources. A sidecar that does not
+	// know those would reject all settings for such a name. Only the control plane sets the field.
+	SamplingBySource string `yaml:"samplingBySource,omitempty" url:"no"`
 	// UsageEvents adds a usage event for each exchange, whatever Mode and Sampling select.
 	UsageEvents bool `yaml:"usageEvents,omitempty" url:"yes"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
@@ -114,7 +121,7 @@ type Sampling struct {
 	// Percent is the percentage of exchanges to log, greater than 0 and at most 100.
 	Percent float64 `yaml:"percent,omitempty"`
 	// By names an attribute. Exchanges with the same value are sampled together, and those without one at random. See
-	// Settings.SamplingHeaders for the valid names.
+	// Settings.SamplingSources for the valid names.
 	By string `yaml:"by,omitempty"`
 	// Of selects what is sampled. Empty means SampleExchanges.
 	Of SamplingUnit `yaml:"of,omitempty"`
@@ -231,6 +238,9 @@ func (s Settings) Marshal() []byte {
 	s.setRedact(s.Restrictions().Redact)
 	if s.hasRestrictedBodies() {
 		s.Payload = PayloadRestricted
+	}
+	if _, isSource := s.Sources[s.Sampling.By]; isSource {
+		s.Sampling.By, s.SamplingBySource = "", s.Sampling.By
 	}
 	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.
 	return settingsYAML

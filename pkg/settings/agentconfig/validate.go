@@ -63,7 +63,7 @@ func (s Settings) Validate() error {
 	for field, err := range s.ProfileConflicts() {
 		errs = append(errs, fmt.Errorf("%s: %w", field, err))
 	}
-	if _, err := s.SamplingHeaders(); err != nil {
+	if _, err := s.SamplingSources(); err != nil {
 		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
 	}
 	errs = append(errs, s.Paths.Validate(), s.validateRedact())
@@ -95,34 +95,33 @@ var (
 				WithRemedy("use the profile sidenote, or remove usageEvents")
 )
 
-var errFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
-	WithRemedy("use the mode all, or take the attribute from a header")
-
 // ValidateSource returns an error if a source is invalid, or if the settings never read it.
 func (s Settings) ValidateSource(source metadata.Source) error {
-	if source.Field != "" && s.Mode == ModeResponse {
-		return errFieldWithoutRequest
+	switch {
+	case source.Field != "" && s.Mode == ModeResponse:
+		return fixable.Errorf("the mode response does not read requests").
+			WithRemedy("use the mode all, or take the attribute from a header")
+	case source.IsResponse() && s.Mode == ModeRequest && !s.UsageEvents:
+		return fixable.Errorf("the mode request does not read responses").WithRemedy("use the mode all or response")
 	}
 	return source.Validate()
 }
 
 func (s Settings) validateRequestAttributes() error {
 	var errs []error
-	attributes := s.RequestAttributes()
+	attributes, names := s.RequestAttributes(), make(map[string]bool)
 	for _, attribute := range attributes {
 		errs = append(errs, metadata.ValidateName(attribute.Name))
-		switch _, isHeader := s.Headers[attribute.Name]; {
-		case isHeader && attribute.Field != "":
-			errs = append(errs,
-				fixable.Errorf("fields: attribute %q is also in headers", attribute.Name).WithRemedy("remove one of the two"))
-		case !isHeader && s.Mode == ModeResponse:
-			return fmt.Errorf("fields: %w", errFieldWithoutRequest)
-		default:
-			errs = append(errs, attribute.Validate())
+		if names[attribute.Name] {
+			errs = append(errs, fixable.Errorf("attribute %q has several sources", attribute.Name).
+				WithRemedy("keep it in only one of headers, fields and sources"))
+		} else if err := s.ValidateSource(attribute.Source); err != nil {
+			errs = append(errs, fmt.Errorf("attribute %q: %w", attribute.Name, err))
 		}
+		names[attribute.Name] = true
 	}
 	if len(attributes) > metadata.MaxAttributes {
-		errs = append(errs, fmt.Errorf("headers and fields: must have at most %d attributes", metadata.MaxAttributes))
+		errs = append(errs, fmt.Errorf("headers, fields and sources: must have at most %d attributes", metadata.MaxAttributes))
 	}
 	return errors.Join(errs...)
 }

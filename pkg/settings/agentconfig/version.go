@@ -5,10 +5,12 @@ SPDX-License-Identifier: Apache-2.0
 
 package agentconfig
 
+import "slices"
+
 // SettingsVersion identifies the fields that an agent of this release knows. A Revision records it, because the
 // controller cannot ask a sidecar. Raise it for a new field whose absence would change what users rely on, and add the
 // field to Settings.FieldsNewerThan.
-const SettingsVersion = 1
+const SettingsVersion = 2
 
 // FieldsNewerThan returns the names of the fields in use that an agent with that SettingsVersion ignores.
 func (s Settings) FieldsNewerThan(version int) (fields []string) {
@@ -18,5 +20,15 @@ func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	if version < 1 && s.UsageEvents {
 		fields = append(fields, "usageEvents")
 	}
-	return fields
+	for _, source := range s.Sources {
+		switch {
+		case version >= 2:
+		case source.Scale != 0 && (source.Header != "" || source.Field != ""):
+			fields = append(fields, "attributes with a scale")
+		default:
+			fields = append(fields, source.Kinds()...)
+		}
+	}
+	slices.Sort(fields)
+	return slices.Compact(fields)
 }

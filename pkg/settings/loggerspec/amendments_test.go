@@ -153,3 +153,17 @@ func TestClusterAttributesCountFirst(t *testing.T) {
 		})
 	}
 }
+
+func TestAmendmentReservesAnAttributeFromTheResponse(t *testing.T) {
+	scaled := source{Attribute: "risk", ResponseField: "score", Scale: 1000}
+	team := loggerspec.EventSpec{Metadata: []source{
+		{Attribute: "risk", ResponseField: "score", Scale: 1}, {Attribute: "tenant", Baggage: "tenant"},
+	}}
+	settings, problems := resolveAmended(t, team, nil, loggerspec.Amendments{Cluster: billing(scaled)})
+	if settings.Sources["risk"] != scaled.Source || !slices.Equal(settings.ReservedAttributes, []string{"risk"}) {
+		t.Errorf("got the sources %v, of which %v are reserved", settings.Sources, settings.ReservedAttributes)
+	}
+	if want := `: responseField score: attribute "risk" is reserved by billing`; !slices.Equal(problems, []string{want}) {
+		t.Errorf("got the problems %q, want %q", problems, want)
+	}
+}

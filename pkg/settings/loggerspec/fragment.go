@@ -107,9 +107,8 @@ func applyFragment(
 		}
 	}
 	for _, attribute := range settings.RequestAttributes() {
-		source := attribute.Key()
-		if pattern, isDenied := denied.Match(source); isDenied {
-			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", source, pattern))
+		if pattern, isDenied := denied.MatchSource(attribute.Source); isDenied {
+			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", attribute.Key(), pattern))
 		}
 	}
 	return settings, errors.Join(errs...)

@@ -251,14 +251,18 @@ func deniedValuePatterns(denyList metadata.DeniedValues) []string {
 func (r *resolver) validateEntry(entry metadataEntry) bool {
 	kinds := entry.sourceKinds()
 	denyPattern, isDenied := r.policy.DeniedAnnotations.Match(entry.sourceKey())
+	if entry.Key() != "" {
+		denyPattern, isDenied = r.policy.DeniedAnnotations.MatchSource(entry.Source)
+	}
 
 	switch {
 	case len(kinds) == 0 && entry.isShorthand:
 		r.reject(AttributeMissing, "annotation key is empty", "specify a key, or remove the entry", entry.position)
 	case len(kinds) == 0:
-		r.reject(AttributeMissing, entry.String()+" has no source",
-			"set one of annotation, label, namespaceAnnotation, namespaceLabel, header, field or value",
-			entry.subfields("annotation", "label", "namespaceAnnotation", "namespaceLabel", "header", "field", "value")...)
+		kinds = strings.Fields("annotation label namespaceAnnotation namespaceLabel header field baggage " +
+			"responseHeader responseField value")
+		r.reject(AttributeMissing, entry.String()+" has no source", "set one of "+strings.Join(kinds, ", "),
+			entry.subfields(kinds...)...)
 	case len(kinds) > 1:
 		r.reject(AttributeMissing, entry.String()+" has multiple sources", "set only one", entry.subfields(kinds...)...)
 	case isDenied && entry.Value == "":

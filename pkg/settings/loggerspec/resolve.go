@@ -201,7 +201,7 @@ func (r *resolver) resolveSampling() {
 	if sampling.Of != agentconfig.SampleExchanges {
 		r.settings.Sampling.Of = sampling.Of
 	}
-	if _, err := r.settings.SamplingHeaders(); err != nil {
+	if _, err := r.settings.SamplingSources(); err != nil {
 		// The cluster may have denied the header since admission. With Invalid, the agents would keep logging it.
 		r.reject(Ignored, fmt.Sprintf("cannot sample by %q: %v", sampling.By, err), "", "sampling.by")
 		r.settings.Sampling.By = ""

@@ -324,6 +324,29 @@ metadata:
 			wantSettings: `{sampling: {percent: 1}, fields: {sessionid: a}}`,
 			wantErrors:   []string{"logger.sampling.by"},
 		},
+		"sources that earlier sidecars do not know": {
+			logger: `{mode: response, metadata: [{attribute: a, responseField: a}, {attribute: b, responseHeader: B},
+				{attribute: c, baggage: c}, {attribute: d, header: D, scale: 10}]}`,
+			wantSettings: `{mode: response,
+				sources: {a: {responseField: a}, b: {responseHeader: B}, c: {baggage: c}, d: {header: D, scale: 10}}}`,
+		},
+		"sampling by baggage": {
+			logger:       `{sampling: {percent: "1", by: a}, metadata: [{attribute: a, baggage: a}]}`,
+			wantSettings: `{sampling: {percent: 1}, samplingBySource: a, sources: {a: {baggage: a}}}`,
+		},
+		"response that is never read": {
+			logger:       `{mode: request, metadata: [{attribute: a, responseHeader: A}]}`,
+			wantSettings: `{mode: request}`,
+			wantErrors:   []string{"logger.metadata[0]"},
+		},
+		"forbidden sources": {
+			logger: `metadata: [{attribute: a, responseHeader: Set-Cookie}, {attribute: b, responseHeader: Grpc-Message},
+				{attribute: c, baggage: password}, {attribute: d, responseField: user.password}, {attribute: e, value: "1", scale: 2}]`,
+			wantSettings: `{}`,
+			wantErrors: []string{
+				"logger.metadata[0]", "logger.metadata[1]", "logger.metadata[2]", "logger.metadata[3]", "logger.metadata[4]",
+			},
+		},
 		"invalid header name": {
 			logger:       `metadata: [{attribute: a, header: "x y"}]`,
 			wantSettings: `{}`,
@@ -339,6 +362,9 @@ metadata:
 				"logger.metadata[0].namespaceLabel",
 				"logger.metadata[0].header",
 				"logger.metadata[0].field",
+				"logger.metadata[0].baggage",
+				"logger.metadata[0].responseHeader",
+				"logger.metadata[0].responseField",
 				"logger.metadata[0].value",
 			},
 		},

@@ -57,9 +57,9 @@ type EventSpec struct {
 	// +optional
 	// +listType=atomic
 	MetadataAnnotations []string `json:"metadataAnnotations,omitempty"`
-	// Metadata lists CloudEvents attributes to add to every event. Each value comes
-	// from an annotation or a label of the model or its namespace, a request header, a
-	// field of the request or a literal. Default: none.
+	// Metadata lists CloudEvents attributes to add to the events. Each value comes
+	// from an annotation or a label of the model or its namespace, a header or a field
+	// of the request or the response, baggage or a literal. Default: none.
 	// +optional
 	// +listType=atomic
 	Metadata []MetadataSource `json:"metadata,omitempty"`
@@ -187,8 +187,8 @@ type Sampling struct {
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly
-// one of annotation, label, namespaceAnnotation, namespaceLabel, header, field and
-// value must be set.
+// one of annotation, label, namespaceAnnotation, namespaceLabel, header, field,
+// baggage, responseHeader, responseField and value must be set.
 //
 // +k8s:deepcopy-gen=true
 type MetadataSource struct {

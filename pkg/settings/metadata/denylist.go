@@ -49,6 +49,14 @@ func (d Denylist) Match(key string) (pattern string, denied bool) {
 	return "", false
 }
 
+// MatchSource is Match for the key of a source. A denied baggage header also denies its members.
+func (d Denylist) MatchSource(source Source) (pattern string, denied bool) {
+	if pattern, denied = d.Match(source.Key()); !denied && source.Baggage != "" {
+		return d.Match(BaggageHeader)
+	}
+	return pattern, denied
+}
+
 const tokenPattern = "*token*"
 
 var (

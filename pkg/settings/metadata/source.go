@@ -5,7 +5,18 @@ SPDX-License-Identifier: Apache-2.0
 
 package metadata
 
-import "cmp"
+import (
+	"cmp"
+	"math"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
+)
+
+// BaggageHeader is the request header of W3C Baggage.
+const BaggageHeader = "Baggage"
 
 // Source says where the sidecar finds an attribute's value in each exchange.
 type Source struct {
@@ -14,18 +25,35 @@ type Source struct {
 	// that carry credentials are rejected: Authorization, Proxy-Authorization, Cookie, Set-Cookie, and any that match the
 	// cluster's deny list.
 	// +optional
-	Header string `json:"header,omitempty"`
+	Header string `json:"header,omitempty" yaml:"header,omitempty"`
 	// Field is the dotted path of a string, number or boolean in a JSON request, such as metadata.feature. If the request
 	// has the field, its value is added to both the request and the response event, unless payload is None. Field values
 	// count toward the 4 KiB limit, after header values. The attribute cannot be used in sampling.by, or with the mode
 	// response. A path that matches the cluster's deny list is rejected.
 	// +optional
-	Field string `json:"field,omitempty"`
+	Field string `json:"field,omitempty" yaml:"field,omitempty"`
+	// Baggage is the case-sensitive key of a member of the request's W3C baggage header. Its value is percent-decoded, and
+	// follows the rules of header.
+	// +optional
+	Baggage string `json:"baggage,omitempty" yaml:"baggage,omitempty"`
+	// ResponseHeader is like header, for a header or a trailer of the response. The request event lacks the attribute.
+	// +optional
+	ResponseHeader string `json:"responseHeader,omitempty" yaml:"responseHeader,omitempty"`
+	// ResponseField is like field, for a JSON response or the merged form of an LLM's stream. The request event lacks the
+	// attribute. It can be used with the mode response.
+	// +optional
+	ResponseField string `json:"responseField,omitempty" yaml:"responseField,omitempty"`
+	// Scale multiplies a number from a header, a field or baggage, and rounds it, because a Trigger compares only integers
+	// of 32 bits. A value that is no number, or does not fit, is listed in omittedattributes.
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	Scale int32 `json:"scale,omitempty" yaml:"scale,omitempty"`
 }
 
-// Kinds returns the names of the fields that are set. A valid Source has exactly one.
+// Kinds returns the names of the fields that have a key. A valid Source has exactly one.
 func (s Source) Kinds() []string {
-	return SetKinds("header", s.Header, "field", s.Field)
+	return SetKinds("header", s.Header, "field", s.Field, "baggage", s.Baggage,
+		"responseHeader", s.ResponseHeader, "responseField", s.ResponseField)
 }
 
 // SetKinds takes pairs of a kind of source and its key, and returns the kinds that have a key.
@@ -38,15 +66,55 @@ func SetKinds(pairs ...string) (kinds []string) {
 	return kinds
 }
 
-// Key returns the name of the header, or the path of the field.
+// Key returns the name of the header or of the baggage member, or the path of the field.
 func (s Source) Key() string {
-	return cmp.Or(s.Header, s.Field)
+	return cmp.Or(s.Header, s.Baggage, s.ResponseHeader, s.Path())
 }
 
-// Validate returns an error if the key cannot be the source of an attribute.
+// Path returns the path of the field if the value is a part of a body, and otherwise an empty string.
+func (s Source) Path() string {
+	return cmp.Or(s.Field, s.ResponseField)
+}
+
+// IsResponse reports whether the value comes from the response.
+func (s Source) IsResponse() bool {
+	return s.ResponseHeader != "" || s.ResponseField != ""
+}
+
+// Validate returns an error unless s has one key that can be the source of an attribute.
 func (s Source) Validate() error {
-	if s.Field != "" {
-		return ValidateField(s.Field)
+	switch header := strings.ToLower(s.ResponseHeader); {
+	case len(s.Kinds()) != 1, s.Scale < 0:
+		return fixable.Errorf("must have one of header, field, baggage, responseHeader and responseField").
+			WithRemedy("only these take a scale, which must be at least 1")
+	case s.Path() != "":
+		return ValidateField(s.Path())
+	case header == "grpc-message" || header == "grpc-status-details-bin":
+		return fixable.Errorf("%s may quote the request, so it is logged as a body", header).
+			WithRemedy("filter on the attribute grpcstatus")
+	default:
+		return ValidateHeader(s.Key()) // A key of baggage has the same syntax.
 	}
-	return ValidateHeader(s.Header)
+}
+
+// BaggageValue returns the decoded value of the last member with the key in a W3C baggage header, or an empty string.
+// isValid is false if the value is not percent-encoded correctly.
+func BaggageValue(baggage, key string) (value string, isValid bool) {
+	for member := range strings.SplitSeq(baggage, ",") {
+		member, _, _ = strings.Cut(member, ";")
+		if name, encoded, isPair := strings.Cut(member, "="); isPair && strings.Trim(name, " \t") == key {
+			value = strings.Trim(encoded, " \t")
+		}
+	}
+	value, err := url.PathUnescape(value)
+	return toValidUTF8(value), err == nil
+}
+
+// Scale multiplies a decimal number, and rounds it half away from zero. ok is false unless that gives a 32-bit integer.
+func Scale(value string, factor int32) (scaled string, ok bool) {
+	number, err := strconv.ParseFloat(value, 64)
+	// Keep only the 15 digits that a float64 holds exactly, or 0.285 times 100 would be below 28.5.
+	number, _ = strconv.ParseFloat(strconv.FormatFloat(number*float64(factor), 'g', 15, 64), 64)
+	number = math.Round(number)
+	return strconv.Itoa(int(number)), err == nil && number >= math.MinInt32 && number <= math.MaxInt32
 }

@@ -86,7 +86,7 @@ func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
 	return false
 }
 
-// releaseHeldBody frees the body of an unsampled request, and keeps only what a requestScanner finds in it. It skips
+// releaseHeldBody frees the body of an unsampled request, and keeps only what a bodyScanner finds in it. It skips
 // an exchange that is locked, because the caller may be the one that holds the lock.
 func (x *exchange) releaseHeldBody() {
 	if !x.mu.TryLock() {
@@ -105,6 +105,6 @@ func (x *exchange) releaseHeldBody() {
 	if x.requestDone {
 		x.finishScanningLocked()
 	} else {
-		x.scanLocked(nil)
+		x.requestScanner.write(nil)
 	}
 }

@@ -60,6 +60,11 @@ func (s *splitExchange) startResponse(status int, contentType string) {
 		s.isAnswered = true
 		header := http.Header{"Content-Type": {contentType}}
 		s.exchange.onResponseHeaders(&http.Response{StatusCode: status, Header: header, ContentLength: -1})
+		if head := s.connection.response.Load(); head != nil {
+			s.exchange.mu.Lock()
+			defer s.exchange.recoverAndUnlock()
+			s.exchange.keepHeadersLocked(head.Header)
+		}
 	}
 }
 

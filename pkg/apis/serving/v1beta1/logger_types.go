@@ -82,8 +82,8 @@ type LoggerStatus struct {
 	// +optional
 	// +listType=atomic
 	Attributes []string `json:"attributes,omitempty"`
-	// RequestAttributes lists the names of the metadata attributes that are read from a header or a field, if a request
-	// has it. Fields are not read if payload is None.
+	// RequestAttributes lists the names of the metadata attributes that are read from a header, a field or baggage, if
+	// an exchange has it. Fields are not read if payload is None.
 	// +optional
 	// +listType=atomic
 	RequestAttributes []string `json:"requestAttributes,omitempty"`

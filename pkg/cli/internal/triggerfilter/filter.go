@@ -27,6 +27,7 @@ import (
 
 var (
 	attributeNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]*$`)
+	decimalPattern       = regexp.MustCompile(`[\s<>=(-]\d+\.\d`)
 
 	errInvalidDialect = errors.New("a filter must have exactly one of exact, prefix, suffix, all, any, not and cesql")
 )
@@ -269,6 +270,10 @@ func compileCESQL(raw json.RawMessage) (*node, error) {
 		return nil, errInvalidExpression
 	}
 	expression, err := parseCESQL(source)
+	if err != nil && decimalPattern.MatchString(source) {
+		return nil, fmt.Errorf("invalid expression %s: CloudEvents SQL compares only integers of 32 bits: "+
+			"give the attribute a scale in the logger's metadata, such as scale: 1000, and write 800 for 0.8", raw)
+	}
 	if err != nil {
 		return nil, errInvalidExpression
 	}

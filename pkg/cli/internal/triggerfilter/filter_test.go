@@ -8,6 +8,7 @@ package triggerfilter_test
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -154,6 +155,15 @@ func TestCompileRejectsInvalidFilters(t *testing.T) {
 	} {
 		if _, err := triggerfilter.Compile(filterJSON); err == nil {
 			t.Errorf("Compile(%s): got no error, want one", filterJSON)
+		}
+	}
+}
+
+func TestErrorForADecimalNamesScale(t *testing.T) {
+	for expression, want := range map[string]bool{"risk > 0.8": true, "(risk<-1.5)": true, "version = 'v1.2' AND": false} {
+		_, err := triggerfilter.Compile(`{"cesql": "` + expression + `"}`)
+		if err == nil || strings.Contains(err.Error(), "scale: 1000") != want {
+			t.Errorf("%s: got the error %v", expression, err)
 		}
 	}
 }

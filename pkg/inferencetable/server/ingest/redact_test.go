@@ -233,3 +233,40 @@ func TestIndexDoesNotHideTheNameOfAField(t *testing.T) {
 		t.Errorf("got %v", x.Metadata)
 	}
 }
+
+func TestAttributesFromTheResponse(t *testing.T) {
+	const body = `{"label":"ada@mail.test","outputs":[{"name":"salary","data":[7]}]}`
+	attributes := []string{
+		"verdict", "ada@mail.test", "pay", "7", "unit", "ads", "serverid", "srv-7",
+		"bodyattributes", "verdict=~response.label&pay=~response.outputs.0.data.0&unit=~response.unit",
+	}
+	for name, test := range map[string]struct {
+		options    PipelineOptions
+		kind       table.EventKind
+		path, want string
+	}{
+		"plain":           {want: "ada@mail.test,7,ads"},
+		"failure":         {kind: table.KindFailure, want: "ada@mail.test,7,ads"},
+		"team":            {options: PipelineOptions{TeamBy: "unit"}, want: "ada@mail.test,7,"},
+		"by name":         {options: redacting("label"), want: "***,7,ads"},
+		"by position":     {options: redacting("salary"), want: "ada@mail.test,***,ads"},
+		"by value":        {options: PipelineOptions{Redact: redact.Options{Values: []string{"email"}}}, want: "<EMAIL_ADDRESS>,7,ads"},
+		"possible echo":   {options: redacting("pin"), kind: table.KindFailure, want: ",,"},
+		"body is omitted": {path: "/v1/realtime/client_secrets", want: ",,"},
+	} {
+		path, kind := "/v2/models/m/infer", table.KindResponse
+		if test.path != "" {
+			path = test.path
+		}
+		if test.kind != "" {
+			kind = test.kind
+		}
+		request, response := newEvent(table.KindRequest, 1, path, "{}"), newEvent(kind, 1, path, body, attributes...)
+		for _, events := range [][]*cloudevents.Event{{request, response}, {response, request}} {
+			got := newFixture(t, test.options).row(events...).Metadata
+			if got["verdict"]+","+got["pay"]+","+got["unit"] != test.want || got["serverid"] != "srv-7" {
+				t.Errorf("%s: got %v, want %s", name, got, test.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,53 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+func TestInvalidSources(t *testing.T) {
+	for settings, want := range map[string]string{
+		"sources: {a: {header: A, baggage: a}}":                              "must have one of",
+		"sources: {a: {header: A, scale: -1}}":                               "at least 1",
+		"sources: {a: {header: A, scale: 0.5}}":                              "sources.a.scale: must be an integer",
+		"sources: {a: {header: A, scal: 10}}":                                `unknown field "sources.a.scal"`,
+		"sources: {a: label}":                                                "sources.a: must be a map with any of baggage",
+		"{sources: {a: {baggage: a}}, headers: {a: A}}":                      "several sources",
+		"{sources: {a: {responseHeader: A}}, sampling: {percent: 1, by: a}}": "sampled on arrival",
+	} {
+		got, err := agentconfig.ParseSettings([]byte(settings))
+		if message := fmt.Sprint(err, got.UnknownFields); !strings.Contains(message, want) {
+			t.Errorf("%s: got %s, want %s", settings, message, want)
+		}
+	}
+}
+
+// An earlier sidecar ignores the keys that it does not know. What is left must be valid, and have no unscaled number.
+func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
+	settings, err := agentconfig.ParseSettings([]byte("{sampling: {percent: 5, by: tenant}, sources: " +
+		"{tenant: {baggage: tenant}, risk: {header: X-Risk, scale: 10}, a: {responseField: a}, b: {responseField: b}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	encoded := string(settings.Marshal())
+	if decoded, err := agentconfig.ParseSettings([]byte(encoded)); err != nil || decoded.Sampling != settings.Sampling {
+		t.Errorf("got the sampling %+v and the error %v", decoded.Sampling, err)
+	}
+	earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("sources", "x", "samplingBySource", "y").Replace(encoded)))
+	if err != nil || len(earlier.RequestAttributes()) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
+		t.Errorf("got %+v and the error %v", earlier, err)
+	}
+
+	const want = "[attributes with a scale baggage responseField] []"
+	if got := fmt.Sprint(settings.FieldsNewerThan(1), settings.FieldsNewerThan(2)); got != want {
+		t.Errorf("got the ignored fields %s, want %s", got, want)
+	}
+}
