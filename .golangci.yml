@@ -52,13 +52,14 @@ linters:
         # A folder that others build on imports only the leaves and the folders below it.
         leaves:
           list-mode: lax
-          files: ["**/pkg/{internal,network,payload,settings}/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/{internal,network,payload,pseudonym,settings}/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow:
             - &cloudevent github.com/sidenote-dev/sidenote/pkg/cloudevent
             - &internal github.com/sidenote-dev/sidenote/pkg/internal
             - &settings github.com/sidenote-dev/sidenote/pkg/settings
             - &network github.com/sidenote-dev/sidenote/pkg/network
             - &payload github.com/sidenote-dev/sidenote/pkg/payload
+            - &pseudonym github.com/sidenote-dev/sidenote/pkg/pseudonym
           deny: &other-folders
             - {pkg: github.com/sidenote-dev/sidenote/, desc: imports point one way}
         # Subscribers import the event contract, so it brings no dependency.
@@ -69,20 +70,20 @@ linters:
         agent:
           list-mode: lax
           files: ["**/pkg/agent/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/agent,
             github.com/sidenote-dev/sidenote/pkg/apis/bindings$]
           deny: *other-folders
         apis:
           list-mode: lax
           files: ["**/pkg/apis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis]
           deny: *other-folders
         inject:
           list-mode: lax
           files: ["**/pkg/inject/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
@@ -90,26 +91,26 @@ linters:
         table:
           list-mode: lax
           files: ["**/pkg/inferencetable/table/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         storage:
           list-mode: lax
           files: ["**/pkg/inferencetable/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         sink:
           list-mode: lax
           files: ["**/pkg/inferencetable/sink/**", "!$test"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         analysis:
           list-mode: lax
           files: ["**/pkg/inferencetable/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
@@ -117,7 +118,7 @@ linters:
         server:
           list-mode: lax
           files: ["**/pkg/inferencetable/server/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/server,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
@@ -127,7 +128,7 @@ linters:
         table-commands:
           list-mode: lax
           files: ["**/pkg/inferencetable/cli/**", "!$test"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
             github.com/sidenote-dev/sidenote/pkg/exitstatus,
             github.com/sidenote-dev/sidenote/pkg/inferencetable]
           deny: *other-folders
