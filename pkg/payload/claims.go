@@ -74,6 +74,30 @@ func NormalizeUser(value string) string {
 // userFields are in the order of precedence. A gateway that translates to OpenAI's API may copy metadata.user_id to user.
 var userFields = [...]string{"user", "safety_identifier", "metadata.user_id"}
 
+// UserPaths returns the fields that can name a user.
+func UserPaths() []string {
+	return slices.Clone(userFields[:])
+}
+
+// ReadUser returns the user that the [UserPaths] of JSON name, whatever its protocol.
+func ReadUser(data []byte) Claim {
+	return openAIStyle{}.readClaims(jsonview.Parse(data)).User
+}
+
+// NumericUser returns the string that can take the place of a number or a literal at one of the [UserPaths], so that
+// the body names the same user. A string would take precedence over a later field that names user.
+func NumericUser(path, literal string, user Claim) string {
+	number := gjson.Parse(literal)
+	switch {
+	case number.Type != gjson.Number:
+		return ""
+	case slices.Index(userFields[:], user.Field) > slices.Index(userFields[:], path):
+		return user.Value
+	default:
+		return numericID(number)
+	}
+}
+
 // UserFields collects the top-level fields that can name the end user of an LLM.
 type UserFields struct {
 	// values are in the order of userFields.

@@ -127,6 +127,14 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 // A2ASessionField is the field of an A2A message that names its session.
 const A2ASessionField = "contextId"
 
+// SessionPaths returns the fields of requests and responses that can name a session, with * for an element of a list.
+func SessionPaths() []string {
+	nest := func(parents, children []string) []string { return expandPatterns(parents, children, children...) }
+	paths := nest([]string{"status.message", "history.*"}, []string{A2ASessionField, "context_id"})
+	paths = nest([]string{"message", "task", "tasks.*", "statusUpdate", "artifactUpdate"}, paths)
+	return nest([]string{"params", "result"}, paths)
+}
+
 func (a2a) readClaims(request gjson.Result) Claims {
 	request = jsonview.Parse(jsonview.DropRepeatedKeys(jsonview.Bytes(request.Raw)))
 	message := jsonview.FirstField(request, "params.message", "message")

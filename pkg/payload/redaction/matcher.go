@@ -82,7 +82,7 @@ func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher,
 		return nil, fmt.Errorf("%s %w", labels.Patterns, err)
 	}
 	m.finder.IsKept = func(text string, match values.Match) bool {
-		return m.entries[match.Rule].isKept(text, match.Start, match.End)
+		return m.entries[match.Rule].isKept(text, match.Start, match.End) || isInPseudonym(text, match.Start, match.End)
 	}
 	return m, nil
 }

@@ -47,6 +47,9 @@ const (
 	TypePattern RuleType = "pattern"
 	// TypeDefault is the type of the masking that needs no rule.
 	TypeDefault RuleType = "default"
+	// TypePseudonym is the type of an attribute of a [Pseudonymizer], and TypeKeyless its type while there is no key.
+	TypePseudonym RuleType = "pseudonym"
+	TypeKeyless   RuleType = "pseudonym_without_key"
 )
 
 // Rule identifies a rule. Its name comes from the settings, and never from a body: it is a field's name, a kind of

@@ -78,16 +78,27 @@ func (p *pass) readLenient(text string, from origin) []edit {
 	defer p.releaseTape(tape)
 	w := p.newWalker(text, from)
 	w.isStream = isStream
-	for start := 0; p.err == nil; {
-		distance := strings.IndexAny(text[start:], "{[")
-		if distance < 0 {
-			break
-		}
-		document := tape.ReadLenient(text, start+distance)
+	for document := range p.lenientDocuments(tape, text) {
 		w.walkDocument(document, scope{})
-		start = max(document.End(), start+distance+1)
 	}
 	return w.finish()
+}
+
+// lenientDocuments yields the objects and arrays of a text, whatever is between them, until the pass fails.
+func (p *pass) lenientDocuments(tape *jsonview.Tape, text string) iter.Seq[jsonview.Value] {
+	return func(yield func(jsonview.Value) bool) {
+		for start := 0; p.err == nil; {
+			distance := strings.IndexAny(text[start:], "{[")
+			if distance < 0 {
+				return
+			}
+			document := tape.ReadLenient(text, start+distance)
+			if !yield(document) {
+				return
+			}
+			start = max(document.End(), start+distance+1)
+		}
+	}
 }
 
 // maySplitJSON reports whether the strings of a stream may be the pieces of JSON with a field, as the arguments of a
