@@ -114,6 +114,7 @@ const (
 	Partial            = "partial"            // "true" if the data is a truncated body.
 	BodyBytes          = "bodybytes"          // With Omitted, Partial or redacted data: the size of the original body.
 	Redacted           = "sidenoteredacted"   // What redaction has changed, separated by commas: RedactedData, and attributes.
+	Pseudonyms         = "sidenotepseudonyms" // Likewise, what keyed pseudonyms have replaced.
 	EmptyBody          = "emptybody"          // "true" if there was no body, unlike in a subscriber's echo.
 	Merged             = "merged"             // Why a stream was merged although its frames were requested.
 	InferenceHeaderLen = "inferenceheaderlen" // The bytes of JSON that precede binary tensors.

@@ -97,6 +97,7 @@ var attributes = map[string]Properties{
 	Partial:            {Kinds: []string{KindFailure}, IsEssential: true},
 	BodyBytes:          {Kinds: withBodies, IsEssential: true},
 	Redacted:           {Kinds: both, IsEssential: true},
+	Pseudonyms:         {Kinds: both, IsEssential: true},
 	EmptyBody:          {Kinds: withBodies, IsEssential: true},
 	Merged:             {Kinds: []string{KindResponse}, IsEssential: true},
 	InferenceHeaderLen: {Kinds: withBodies, IsEssential: true},

@@ -138,6 +138,8 @@ type SettingsStatus struct {
 	AllowsOptOut bool `json:"allowsOptOut,omitempty"`
 	// Redacts is true if the settings have any rule in redact.
 	Redacts bool `json:"redacts,omitempty"`
+	// LacksPseudonymKey is true if redact.pseudonyms drops its attributes, because there is no usable key.
+	LacksPseudonymKey bool `json:"lacksPseudonymKey,omitempty"`
 	// Metadata names the attributes that have fixed values, and RequestAttributes those from headers and fields.
 	Metadata          []string `json:"metadata,omitempty"`
 	RequestAttributes []string `json:"requestAttributes,omitempty"`

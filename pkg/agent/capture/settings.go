@@ -17,7 +17,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
@@ -44,7 +43,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx, pollPeriodic) })
-			if c.caFile.reload() {
+			if hasNewKey := c.keyFile.reload(); c.caFile.reload() || hasNewKey {
 				c.withRecovery(c.applySettings)
 			}
 			// Wait a full interval after each response. The settings server briefly reuses its checks against the API server,
@@ -194,7 +193,7 @@ func (c *Capture) recordSettingsError(err error) {
 // applySettings reconfigures the recorder and the sender with the current settings.
 func (c *Capture) applySettings() {
 	settings := c.currentSettings()
-	builder := event.NewBuilder(settings, c.env.Pod)
+	builder := c.newBuilder(settings)
 	// Restrict first, because the same settings may bring the address that the pending events wait for.
 	c.restrictPending(settings)
 	builder.CountRules(c.redacted.count)
@@ -209,6 +208,7 @@ func (c *Capture) applySettings() {
 		}
 		c.setReportBuilder(builder)
 	}
+	c.checkKey(settings)
 	c.settingsStatus.recordApplied(time.Now(), settings, c.settingsSource)
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
 }
@@ -220,7 +220,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 	return delivery.Config{
 		Sink:            settings.Sink,
 		NewSinkDelay:    cmp.Or(c.env.PollInterval, defaultPollInterval),
-		Builder:         event.NewBuilder(settings, c.env.Pod),
+		Builder:         c.newBuilder(settings),
 		Delivery:        settings.Delivery,
 		MaxConnsPerSink: c.env.MaxConnsPerSink,
 		OnSent:          c.env.OnSent,

@@ -43,6 +43,10 @@ func (c *Capture) currentSettings() agentconfig.Settings {
 	case c.fileState == fileUnread && settings.Payload == agentconfig.PayloadAll:
 		settings.Payload = agentconfig.PayloadUnconfirmed
 	}
+	// A key shows that pseudonyms are in use, and the unknown settings may ask for them in any attribute.
+	if c.keyFile.key != nil && (settings.IsUnconfirmed || c.fileState != fileKnown) {
+		_ = settings.Restrict(agentconfig.PseudonymsFor(settings.RequestAttributeNames())) // An error only bans bodies.
+	}
 	return settings
 }
 

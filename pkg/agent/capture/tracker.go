@@ -58,6 +58,13 @@ func (t *settingsTracker) setInvalid(isInvalid bool) {
 	t.status.Invalid = isInvalid
 }
 
+func (t *settingsTracker) setLacksKey(lacksKey bool) (hasChanged bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	hasChanged, t.status.LacksPseudonymKey = lacksKey != t.status.LacksPseudonymKey, lacksKey
+	return hasChanged
+}
+
 func (t *settingsTracker) setTooLarge(isTooLarge bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,6 +8,8 @@ package event
 import (
 	"cmp"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // Pod is what a sidecar knows about the place where it runs. A field is empty if it is unknown.
@@ -20,6 +22,8 @@ type Pod struct {
 	InKubernetes bool
 	// Instance identifies one run of the sidecar. capture.New chooses it.
 	Instance string
+	// PseudonymKey is the key for redact.pseudonyms, or nil.
+	PseudonymKey *pseudonym.Key
 }
 
 // ReadPod reads the environment variables of a sidecar or of queue-proxy. namespace applies if they name none.

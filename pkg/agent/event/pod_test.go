@@ -39,7 +39,7 @@ func TestReadPod(t *testing.T) {
 
 func TestReadPodSetsEveryField(t *testing.T) {
 	pod := event.ReadPod(func(string) string { return "value" }, "shop")
-	pod.Instance = "chosen by the sidecar"
+	pod.Instance, pod.PseudonymKey = "chosen by the sidecar", testKey
 	for field, value := range reflect.ValueOf(pod).Fields() {
 		if value.IsZero() {
 			t.Errorf("ReadPod does not set %s", field.Name)

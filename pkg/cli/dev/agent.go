@@ -59,6 +59,7 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 	config.Settings = agentSettings(m, brokerURL)
 	config.Target = &url.URL{Scheme: m.target.baseURL.Scheme, Host: m.target.baseURL.Host}
 	config.DialOnlyTarget = true
+	config.PseudonymKeyFile = options.PseudonymKeyFile
 
 	listener, err := listenLoopback(options.Port)
 	if err != nil {

@@ -106,6 +106,8 @@ func NewCommand() *cobra.Command {
 	flags.BoolVar(&options.ExchangeEvents, "exchange-events", false,
 		"also send each request to the Broker as one event, together with its response, for evaluators such as an LLM judge")
 	options.Redact.AddFlags(flags)
+	flags.StringVar(&options.PseudonymKeyFile, "pseudonym-key-file", "",
+		"`file` with the key for redact.pseudonyms in the manifests. Without it, those attributes are dropped")
 	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerHelp)
 	flags.BoolVar(&options.Full, "full", false,
 		"print complete request and response bodies instead of one-line previews")

@@ -10,10 +10,12 @@ package dev
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // Options configures Run. Most fields correspond to a flag of "sidenote dev".
@@ -41,6 +43,8 @@ type Options struct {
 	ExchangeEvents bool
 	// Redact says what is redacted in the inference table.
 	Redact redact.Options
+	// PseudonymKeyFile is the file with the key for redact.pseudonyms, or empty.
+	PseudonymKeyFile string
 	// Prices is the price list for computing costs, or nil.
 	Prices *usage.Prices
 	// Once sends one prediction to each sample model, prints what the Triggers receive, and exits.
@@ -78,6 +82,11 @@ func Run(ctx context.Context, options Options) error {
 	}
 	if err := checkSaveDir(options); err != nil {
 		return err
+	}
+	if options.PseudonymKeyFile != "" {
+		if _, err := pseudonym.ReadKey(options.PseudonymKeyFile); err != nil {
+			return fmt.Errorf("--pseudonym-key-file: %w", err)
+		}
 	}
 	p, err := newPipeline(ctx, topology, options)
 	if err != nil {

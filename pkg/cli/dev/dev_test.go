@@ -252,6 +252,19 @@ spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: 
 	}
 }
 
+func TestPseudonymKeyReachesTheSidecar(t *testing.T) {
+	manifestPath := writeManifest(t, `
+apiVersion: bindings.sidenote.dev/v1beta1
+kind: ClusterLoggerBinding
+metadata: {name: pseudonyms}
+spec: {effect: Amend, logger: {redact: {pseudonyms: [userid]}}}`)
+	keyPath := writeManifest(t, "made-up-key-of-at-least-32-bytes-0123\n")
+	output, _ := startDev(t, dev.Options{Files: []string{manifestPath}, PseudonymKeyFile: keyPath, Full: true})
+
+	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"user": "ada", "instances": [[1, 1]]}`)
+	waitForMatch(t, output, "psn_21fb27e7_5b02527ece6120455380da52c3901f7b")
+}
+
 func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 	model := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -314,6 +327,10 @@ func TestInvalidOptions(t *testing.T) {
 		"reserved attribute": {
 			options: dev.Options{Metadata: []string{"type=x"}},
 			wantErr: "--metadata",
+		},
+		"missing key": {
+			options: dev.Options{PseudonymKeyFile: "missing.key"},
+			wantErr: "--pseudonym-key-file",
 		},
 		"missing file": {
 			options: dev.Options{Files: []string{"missing.yaml"}},

@@ -85,6 +85,8 @@ type Config struct {
 	SettingsRoot string
 	// TokenDir is the directory in which the tokens for the sinks are mounted. If it is empty, no tokens are sent.
 	TokenDir string
+	// PseudonymKeyFile is the path of the key for Redact.Pseudonyms. The file may appear or change while the agent runs.
+	PseudonymKeyFile string
 
 	// CACertsFile is the path of a PEM file with additional CA certificates to trust for the sink. The file does not
 	// have to exist. Only KServe's arguments set this field.

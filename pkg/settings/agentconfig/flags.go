@@ -101,6 +101,8 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 	flags.StringVar(&c.TokenDir, "token-dir", c.TokenDir,
 		"A `directory` that contains the bearer tokens for the sinks, in files named "+
 			strconv.Quote(TokenFile)+" and "+strconv.Quote(DeadLetterTokenFile)+".")
+	flags.StringVar(&c.PseudonymKeyFile, "pseudonym-key-file", c.PseudonymKeyFile,
+		"The `file` with the key for redact.pseudonyms, of at least 32 bytes. It is read again every ten seconds.")
 	flags.Var(boundedInt(&c.BufferBytes, maxBufferBytes), "buffer-bytes",
 		"The memory limit for buffered events, in `bytes`. "+
 			"0 means about a quarter of the container's memory limit, up to 1 GiB, or 32 MiB if it has no limit.")
@@ -229,7 +231,7 @@ func (c Config) Args() []string {
 	if c.HasController() && len(withoutMetadata.Marshal()) > maxSettingsArgumentBytes {
 		// The sidecar gets its rules from the controller, and sends no bodies until then anyway.
 		withoutMetadata.Payload = PayloadNone
-		withoutMetadata.setRedact(matchAll)
+		withoutMetadata.setRedact(c.Settings.Restrictions().Redact.matchAll())
 	}
 	if settingsYAML := string(withoutMetadata.Marshal()); settingsYAML != emptySettingsYAML {
 		args = append(args, "--settings="+settingsYAML)

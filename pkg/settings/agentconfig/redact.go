@@ -28,11 +28,13 @@ type Redact struct {
 	Patterns []string `yaml:"patterns,omitempty"`
 	// Keep lists exact values that this source's Values and Patterns leave alone.
 	Keep []string `json:",omitempty" yaml:"keep,omitempty"`
+	// Pseudonyms are the names of the attributes that keyed pseudonyms replace. Use Pseudonymized to read them.
+	Pseudonyms []string `json:",omitempty" yaml:"pseudonyms,omitempty"`
 }
 
 // IsZero reports whether there is no rule. Exceptions alone are none.
 func (r Redact) IsZero() bool {
-	return len(r.Fields)+len(r.Values)+len(r.Patterns) == 0
+	return len(r.Fields)+len(r.Values)+len(r.Patterns)+len(r.Pseudonyms) == 0
 }
 
 // Validate returns an error that names the invalid rule, or nil.
@@ -44,7 +46,7 @@ func (r Redact) Validate() error {
 	if (RedactSources{r}).exceedsSizeLimit() {
 		return errSizeLimit
 	}
-	return RedactSources{r}.validate()
+	return errors.Join(validatePseudonyms(r.Pseudonyms), RedactSources{r}.validate())
 }
 
 // RedactSources are the rules of several sources, such as a team's binding and the cluster's. They stay apart, so that
@@ -67,7 +69,9 @@ var redactLabels = redaction.Labels{
 
 func (rs RedactSources) rules() (sources []redaction.Rules) {
 	for _, source := range rs {
-		sources = append(sources, redaction.Rules(source))
+		sources = append(sources, redaction.Rules{
+			Fields: source.Fields, Values: source.Values, Patterns: source.Patterns, Keep: source.Keep,
+		})
 	}
 	return sources
 }
@@ -125,8 +129,10 @@ func (rs RedactSources) exceedsPatternLimit() bool {
 }
 
 // matchAll stands for rules that a sidecar cannot be given, together with PayloadNone. It hides the attributes, such as
-// the path, in which those rules might have found a value.
-var matchAll = RedactSources{{Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}}}
+// the path, in which those rules might have found a value. The pseudonyms stay, because they also apply to headers.
+func (rs RedactSources) matchAll() RedactSources {
+	return RedactSources{{Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}, Pseudonyms: rs.withoutExceptions().Pseudonyms}}
+}
 
 // HasExceptions reports whether any source has Keep.
 func (rs RedactSources) HasExceptions() bool {
@@ -144,6 +150,7 @@ func (rs RedactSources) withoutExceptions() (merged Redact) {
 		merged.Fields = union(merged.Fields, source.Fields)
 		merged.Values = union(merged.Values, source.Values)
 		merged.Patterns = union(merged.Patterns, source.Patterns)
+		merged.Pseudonyms = union(merged.Pseudonyms, source.Pseudonyms)
 	}
 	return merged
 }
@@ -153,7 +160,11 @@ func (rs RedactSources) covers(other Redact) bool {
 	keepsMore := func(source Redact) bool { return !containsAll(other.Keep, source.Keep) }
 	strict := slices.DeleteFunc(slices.Clone(rs), keepsMore).withoutExceptions()
 	return containsAll(rs.withoutExceptions().Fields, other.Fields) && containsAll(strict.Values, other.Values) &&
-		containsAll(strict.Patterns, other.Patterns)
+		containsAll(strict.Patterns, other.Patterns) && rs.coversPseudonyms(other)
+}
+
+func (rs RedactSources) coversPseudonyms(other Redact) bool {
+	return len(other.Pseudonyms) == 0 || containsAll(rs.withoutExceptions().Pseudonyms, other.Pseudonyms)
 }
 
 // validateRedact checks the rules of all sources.

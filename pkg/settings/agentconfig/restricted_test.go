@@ -66,7 +66,7 @@ func TestUnknownRuleOmitsBodies(t *testing.T) {
 }
 
 // A served sidecar omits bodies if redact has a field that it lacks, and no binding's status would say so. These are
-// the fields of 15bcf525.
+// the fields of 15bcf525, and pseudonyms, for which the reason PseudonymKeyMissing names every such sidecar.
 func TestOldestServedSidecarKnowsEveryEncodedRule(t *testing.T) {
 	var settings agentconfig.Settings
 	for _, value := range reflect.ValueOf(&settings.Redact).Elem().Fields() {
@@ -76,7 +76,8 @@ func TestOldestServedSidecarKnowsEveryEncodedRule(t *testing.T) {
 	if err := yaml.Unmarshal(settings.Marshal(), &encoded); err != nil {
 		t.Fatal(err)
 	}
-	if got := slices.Sorted(maps.Keys(encoded.Redact)); !slices.Equal(got, []string{"fields", "patterns", "values"}) {
+	want := []string{"fields", "patterns", "pseudonyms", "values"}
+	if got := slices.Sorted(maps.Keys(encoded.Redact)); !slices.Equal(got, want) {
 		t.Errorf("got the fields %q in redact: let AgentCurrent name the sidecars that omit bodies for a new one", got)
 	}
 }

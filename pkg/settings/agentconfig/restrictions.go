@@ -65,10 +65,12 @@ func (r Restrictions) Union(other Restrictions) Restrictions {
 	return r
 }
 
-// Covers reports whether r keeps everything of a body in the pod that other does.
+// Covers reports whether r keeps everything in the pod that other does.
 func (r Restrictions) Covers(other Restrictions) bool {
-	return r.OmitsBodies ||
-		(!other.OmitsBodies && all(other.OptOutHeaders, r.hasOptOutHeader) && all(other.Redact, r.Redact.covers))
+	if r.OmitsBodies {
+		return all(other.Redact, r.Redact.coversPseudonyms) // They also apply to headers.
+	}
+	return !other.OmitsBodies && all(other.OptOutHeaders, r.hasOptOutHeader) && all(other.Redact, r.Redact.covers)
 }
 
 // ByField yields each field that is set, with the part of r that it sets.
@@ -108,7 +110,7 @@ func (s Settings) Restrictions() Restrictions {
 func (s *Settings) Restrict(added Restrictions) (err error) {
 	restrictions := s.Restrictions().Union(added)
 	if err = restrictions.Redact.CheckLimits(); err != nil {
-		restrictions.Redact = matchAll
+		restrictions.Redact = restrictions.Redact.matchAll()
 	}
 	if added.OmitsBodies || err != nil {
 		s.Payload = PayloadNone

@@ -28,6 +28,8 @@ func randomRestrictions(random *rand.Rand) agentconfig.Restrictions {
 		Fields:   randomSubset(random, "salary"),
 		Values:   randomSubset(random, "email", "phone"),
 		Patterns: randomSubset(random, "BADGE=B-[0-9]+"),
+
+		Pseudonyms: randomSubset(random, "userid", "customer"),
 	}
 	if len(redact.Values)+len(redact.Patterns) > 0 {
 		redact.Keep = randomSubset(random, "help@example.com", "B-1")
@@ -48,6 +50,9 @@ func forbidden(r agentconfig.Restrictions) map[string]bool {
 	for _, source := range r.Redact {
 		for _, field := range source.Fields {
 			set[field] = true
+		}
+		for _, name := range source.Pseudonyms {
+			set["pseudonym "+name] = true
 		}
 		for _, rule := range slices.Concat(source.Values, source.Patterns) {
 			for _, value := range []string{"help@example.com", "B-1", "any other"} {
@@ -71,7 +76,7 @@ func TestRestrictionsAddUp(t *testing.T) {
 			source := randomRestrictions(random)
 			isCovered := union.Covers(source)
 			for item := range forbidden(source) {
-				if isCovered && !want[item] && !union.OmitsBodies {
+				if isCovered && !want[item] && (!union.OmitsBodies || strings.HasPrefix(item, "pseudonym ")) {
 					t.Fatalf("%+v covers %+v, although it allows %s", union, source, item)
 				}
 				want[item] = true

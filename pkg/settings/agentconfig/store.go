@@ -129,6 +129,7 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 		if isMisspelled || !s.current.Restrictions().Covers(dynamic.Restrictions()) || hasRedactField(settingsYAML) {
 			s.OmitPayloads()
 		}
+		_ = s.current.Restrict(PseudonymsFor(dynamic.Redact.Pseudonyms)) // Headers leave even without bodies.
 		return false, err
 	}
 	s.current = next

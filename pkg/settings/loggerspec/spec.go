@@ -155,6 +155,13 @@ type Redact struct {
 	// +optional
 	// +listType=atomic
 	Keep []string `json:"keep,omitempty"`
+	// Pseudonyms lists attributes that come from a request, such as userid and sessionid.
+	// Keyed pseudonyms replace their values, and their fields in bodies. The key is the
+	// entry "key" of the Secret sidenote-pseudonyms in the model's namespace, which is
+	// mounted with the next Revision. Without a key, the attributes are dropped.
+	// +optional
+	// +listType=atomic
+	Pseudonyms []string `json:"pseudonyms,omitempty"`
 }
 
 // Rules returns the rules as the agent takes them. r may be nil.

@@ -95,6 +95,11 @@ func (in *Redact) DeepCopyInto(out *Redact) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.Pseudonyms != nil {
+		in, out := &in.Pseudonyms, &out.Pseudonyms
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	return
 }
 

@@ -1,0 +1,71 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// PseudonymSecretName is the Secret in a model's namespace that has the key for pseudonyms, in PseudonymSecretKey.
+const (
+	PseudonymSecretName = "sidenote-pseudonyms"
+	PseudonymSecretKey  = "key"
+)
+
+// maxPseudonyms limits the list of one source.
+const maxPseudonyms = 100
+
+// Pseudonymized returns the attributes that Pseudonyms replaces. The threads go with the session, because their IDs
+// repeat that of a session, or stand for it.
+func (r Redact) Pseudonymized() []string {
+	if slices.Contains(r.Pseudonyms, cloudevent.SessionID) {
+		return union(r.Pseudonyms, []string{cloudevent.ThreadID, cloudevent.ParentThreadID})
+	}
+	return r.Pseudonyms
+}
+
+// PseudonymsFor returns the restrictions that replace attributes by pseudonyms, and forbid nothing else.
+func PseudonymsFor(attributes []string) Restrictions {
+	return NewRestrictions(PayloadAll, "", Redact{Pseudonyms: attributes})
+}
+
+func validatePseudonyms(names []string) error {
+	if len(names) > maxPseudonyms {
+		return fmt.Errorf("redact.pseudonyms: must have at most %d attributes", maxPseudonyms)
+	}
+	for _, name := range names {
+		isClientID := name == cloudevent.RequestID || name == cloudevent.ClientRequestID
+		if err := metadata.ValidateName(name); err != nil && !isClientID {
+			return fixable.Errorf("redact.pseudonyms: %w", err).
+				WithRemedy("name an attribute that comes from a request, such as userid or sessionid")
+		}
+	}
+	return nil
+}
+
+// withholdHeaders moves the attributes that the rule names from Headers to WithheldHeaders.
+func (s *Settings) withholdHeaders() {
+	s.Headers = maps.Clone(s.Headers)
+	for _, name := range s.Redact.Pseudonymized() {
+		if header, exists := s.Headers[name]; exists {
+			put(&s.WithheldHeaders, name, header)
+			delete(s.Headers, name)
+		}
+	}
+}
+
+func (s *Settings) restoreHeaders() {
+	for name, header := range s.WithheldHeaders {
+		put(&s.Headers, name, header)
+	}
+	s.WithheldHeaders = nil
+}
