@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "5ec975fe"
+    knative.dev/example-checksum: "062ff57b"
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
@@ -55,6 +55,11 @@ data:
     cpu-request: 25m
     memory-request: 64Mi
     memory-limit: 512Mi
+
+    # mount-pseudonym-key mounts the Secret sidenote-pseudonyms of a model's
+    # namespace in every new Revision, so that a later redact.pseudonyms needs none.
+    # The sidecar then always has its own container.
+    mount-pseudonym-key: "false"
 
     # max-payload-bytes is the maximum size of a body in an event, unless the logger
     # sets maxPayloadBytes. Without either, a body of up to 8 MiB is offered whole,

@@ -347,6 +347,12 @@ func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 		wantInMessage:   "token",
 		wantCurrent:     "False/TokenMissing",
 		wantLoggerReady: "False/TokenMissing",
+	}, {
+		name:            "new pseudonyms",
+		changeCluster:   func(c *fakeCluster) { c.config.Logger.Redact.Pseudonyms = []string{"userid"} },
+		wantInMessage:   "sidenote-pseudonyms",
+		wantCurrent:     "False/PseudonymKeyMissing",
+		wantLoggerReady: "False/PseudonymKeyMissing",
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

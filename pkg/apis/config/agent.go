@@ -30,6 +30,8 @@ type Agent struct {
 	Resources corev1.ResourceRequirements `json:"resources"`
 	// MaxPayloadBytes is the default maximum size of a body in an event, or 0 if the ConfigMap sets none.
 	MaxPayloadBytes int64 `json:"maxPayloadBytes"`
+	// MountsPseudonymKey mounts the key for pseudonyms in every new Revision, even if no rule asks for it yet.
+	MountsPseudonymKey bool `json:"mountsPseudonymKey,omitempty"`
 	// HasDefaultMemoryLimit is true if neither the ConfigMap nor a logger has set the memory limit in Resources.
 	HasDefaultMemoryLimit bool `json:"hasDefaultMemoryLimit,omitempty"`
 }
@@ -46,6 +48,7 @@ func NewAgentFromConfigMap(configMap *corev1.ConfigMap) (*Agent, error) {
 		configmap.AsQuantity("memory-request", &memoryRequest),
 		configmap.AsQuantity("memory-limit", &memoryLimit),
 		parser.As("max-payload-bytes", &agent.MaxPayloadBytes),
+		parser.As("mount-pseudonym-key", &agent.MountsPseudonymKey),
 	); err != nil {
 		return nil, err
 	}

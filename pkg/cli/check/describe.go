@@ -40,8 +40,11 @@ func describeEvents(settings agentconfig.Settings) string {
 	if headers := settings.OptOutHeaders(); len(headers) > 0 {
 		description += "; the header " + strings.Join(headers, " or ") + " omits bodies"
 	}
-	if rules := settings.Redact; !rules.IsZero() && settings.Payload != agentconfig.PayloadNone {
-		description += "; redacts " + describeRules(rules)
+	if rules := describeRules(settings.Redact); rules != "" && settings.Payload != agentconfig.PayloadNone {
+		description += "; redacts " + rules
+	}
+	if names := settings.Redact.Pseudonyms; len(names) > 0 {
+		description += "; pseudonyms for " + strings.Join(names, ", ")
 	}
 	return description
 }

@@ -82,7 +82,7 @@ type enforcement struct {
 func (e *enforcement) compare(revision string, followed agentconfig.Restrictions, reason string) {
 	isMet := func(r selection.Restriction) bool {
 		isUnreadable := r.Value.IsZero()
-		return followed.OmitsBodies || (!isUnreadable && followed.Covers(r.Value))
+		return (followed.OmitsBodies || !isUnreadable) && followed.Covers(r.Value)
 	}
 	if unmet := slices.DeleteFunc(slices.Clone(e.required), isMet); len(unmet) > 0 {
 		e.found = append(e.found, Unenforced{Revision: revision, Restrictions: unmet.Strings(), Reason: sanitize(reason)})
@@ -119,8 +119,8 @@ func (m *Model) findUnenforced(s *Snapshot, modelLabels labels.Set, logged Logge
 	}
 
 	for _, problem := range m.problems {
-		// A sidecar without the sink's token still follows its settings.
-		if isAgentMismatch(&problem) && problem.Reason != "TokenMissing" {
+		// A sidecar without the sink's token or the key for pseudonyms still follows its settings.
+		if isAgentMismatch(&problem) && problem.Reason != "TokenMissing" && problem.Reason != "PseudonymKeyMissing" {
 			e.compare("", agentconfig.Restrictions{}, problem.Message)
 		}
 	}

@@ -112,6 +112,10 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		case settings.Off:
 			return failuref("logging is off in the sidecar").
 				withRemedy("A change takes ten seconds to arrive. After that, read the sidecar's log:\n%s", readLog)
+		case settings.LacksPseudonymKey:
+			return warningf("the sidecar has no key for redact.pseudonyms, and drops those attributes").
+				withRemedy("It needs a mount of the Secret %s, with at least 32 bytes in the entry %q. Its log says "+
+					"what is missing:\n%s", agentconfig.PseudonymSecretName, agentconfig.PseudonymSecretKey, readLog)
 		}
 		result = okf("logs %s", describeSettings(settings.Mode, settings.Payload,
 			slices.Concat(settings.Metadata, settings.RequestAttributes)))

@@ -25,9 +25,11 @@ import (
 const (
 	tokensMountPath = "/var/run/sidenote/tokens"
 	spoolMountPath  = agentconfig.InjectedSpoolDir
+	keyMountPath    = "/var/run/sidenote/pseudonyms"
 
 	tokensVolumeName = v1beta1.ReservedNamePrefix + "tokens"
 	spoolVolumeName  = v1beta1.ReservedNamePrefix + "spool"
+	keyVolumeName    = v1beta1.ReservedNamePrefix + "pseudonyms"
 
 	// tokenLifetimeSeconds is the Kubernetes default. The kubelet rotates a token at 80% of its lifetime.
 	tokenLifetimeSeconds = 3600
@@ -96,6 +98,10 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	if tokens := a.tokenProjections(); len(tokens) > 0 {
 		mountTokens(pod, &container, tokens)
 		flags.TokenDir = tokensMountPath
+	}
+	if a.MountsPseudonymKey {
+		mountPseudonymKey(pod, &container)
+		flags.PseudonymKeyFile = keyMountPath + "/" + agentconfig.PseudonymSecretKey
 	}
 	if a.Spool != nil && a.Spool.SizeLimit != nil {
 		mountSpool(pod, &container, *a.Spool.SizeLimit)
@@ -232,6 +238,18 @@ func mountTokens(pod *corev1.PodSpec, agent *corev1.Container, tokens []corev1.V
 	})
 }
 
+// mountPseudonymKey mounts the Secret as optional, so that a missing one stops no model. The kubelet adds the file once
+// the Secret exists.
+func mountPseudonymKey(pod *corev1.PodSpec, agent *corev1.Container) {
+	secret := &corev1.SecretVolumeSource{SecretName: agentconfig.PseudonymSecretName, Optional: new(true)}
+	pod.Volumes = append(pod.Volumes, corev1.Volume{Name: keyVolumeName, VolumeSource: corev1.VolumeSource{Secret: secret}})
+	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
+		Name:      keyVolumeName,
+		MountPath: keyMountPath,
+		ReadOnly:  true,
+	})
+}
+
 func mountSpool(pod *corev1.PodSpec, agent *corev1.Container, sizeLimit resource.Quantity) {
 	pod.Volumes = append(pod.Volumes, corev1.Volume{
 		Name:         spoolVolumeName,
@@ -244,7 +262,7 @@ func mountSpool(pod *corev1.PodSpec, agent *corev1.Container, sizeLimit resource
 }
 
 func isAgentVolume(volume corev1.Volume) bool {
-	return volume.Name == tokensVolumeName || volume.Name == spoolVolumeName
+	return volume.Name == tokensVolumeName || volume.Name == spoolVolumeName || volume.Name == keyVolumeName
 }
 
 // reserveEphemeralStorage raises the agent's ephemeral-storage request and limit to cover the spool, if any container

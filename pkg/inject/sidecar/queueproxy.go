@@ -37,9 +37,9 @@ func isQueueProxyAvailable(ctx context.Context, agentConfig *config.Agent) bool 
 }
 
 // FitsQueueProxy reports whether the agent can run inside queue-proxy. An agent that needs its own resources or a
-// volume, for a spool or a token, needs its own container.
+// volume, for a spool, a token or a key, needs its own container.
 func (a *Agent) FitsQueueProxy() bool {
-	needsContainer := a.Resources != nil || a.Spool != nil || len(a.tokenProjections()) > 0
+	needsContainer := a.Resources != nil || a.Spool != nil || len(a.tokenProjections()) > 0 || a.MountsPseudonymKey
 	return a.QueueProxyAvailable && !needsContainer
 }
 
@@ -95,6 +95,6 @@ func DescribePlacement(template *Template, desired *Agent) (string, error) {
 	case desired.FitsQueueProxy():
 		return "in a container until the next Revision, and then in queue-proxy", nil
 	default:
-		return "in a container, because it needs its own resources, a spool or a sink token", nil
+		return "in a container, because it needs its own resources, a spool, a sink token or the pseudonym key", nil
 	}
 }

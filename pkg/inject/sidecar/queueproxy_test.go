@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // upstreamQueueProxy is the image repository of Knative's own queue-proxy.
@@ -64,6 +65,13 @@ func TestAgentPlacement(t *testing.T) {
 			queueProxyImage: sidenoteQueueProxy,
 			mountPodInfo:    "allowed",
 			logger:          v1beta1.LoggerSpec{Resources: new(corev1.ResourceRequirements)},
+		},
+		"logger has pseudonyms": {
+			queueProxyImage: sidenoteQueueProxy,
+			mountPodInfo:    "allowed",
+			logger: v1beta1.LoggerSpec{
+				EventSpec: loggerspec.EventSpec{Redact: &loggerspec.Redact{Pseudonyms: []string{"userid"}}},
+			},
 		},
 		"sink requires a token": {
 			queueProxyImage: sidenoteQueueProxy,

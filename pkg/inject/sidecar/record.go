@@ -46,6 +46,8 @@ type ContainerOptions struct {
 	Audience string `json:"audience,omitempty"`
 	// DeadLetterAudience is the OIDC audience of the token for the dead-letter sink. Empty means no token.
 	DeadLetterAudience string `json:"deadLetterAudience,omitempty"`
+	// MountsPseudonymKey is true if the Secret with the key for pseudonyms is mounted. It need not exist.
+	MountsPseudonymKey bool `json:"mountsPseudonymKey,omitempty"`
 	// MultiContainerProbing is true if Knative Serving's multi-container-probing feature is enabled, which lets the
 	// model container keep its probes after injection.
 	MultiContainerProbing bool `json:"multiContainerProbing,omitempty"`

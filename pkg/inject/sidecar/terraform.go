@@ -28,7 +28,7 @@ const terraformFieldManager = "Terraform"
 // template.
 var errTerraformOwnsContainers = fixable.Errorf("the containers are managed by Terraform, which rejects an extra one").
 	WithRemedy("add spec.template to computed_fields, then use Sidenote's queue-proxy image " +
-		"with a logger that needs no resources, spool or sink token")
+		"with a logger that needs no resources, spool, sink token or pseudonym key")
 
 // CheckFieldManagers returns an error if the agent needs a container that the Knative Service's owner would reject.
 // managedFields comes from the Knative Service. The error is meant for the user and includes the remedy.

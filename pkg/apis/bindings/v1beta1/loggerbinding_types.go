@@ -94,10 +94,10 @@ type CommonSpec struct {
 	// Rollout controls when the sidecar is injected into existing Knative Services. OnNextChange waits for the next
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
-	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key or the
-	// token for the sink. Always does what Now does, and also replaces a sidecar whose image is outdated, as after an
-	// upgrade of Sidenote. A Knative Service that KServe owns always waits for its next change. A binding that amends
-	// cannot have this field. Defaults to OnNextChange.
+	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key, the
+	// token for the sink or the mount of the key for pseudonyms. Always does what Now does, and also replaces a sidecar
+	// whose image is outdated, as after an upgrade of Sidenote. A Knative Service that KServe owns always waits for its
+	// next change. A binding that amends cannot have this field. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }

@@ -1,0 +1,67 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package reconciler_test
+
+import (
+	"slices"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"knative.dev/pkg/apis"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
+)
+
+// The steps are those of the guide: the mount, the Revisions, and then the rule.
+func TestMountedKeySparesTheRevision(t *testing.T) {
+	c := newClusterWithServices(t, "iris")
+	c.putNamespace(testNamespace, inProduction)
+	c.put(NewLoggerBinding(bindingName, rolloutNow, "spec: {logger: {metadata: [{attribute: userid, header: X-User}]}}"))
+	c.convergeUntilReady("iris")
+
+	c.config.Agent.MountsPseudonymKey = true
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, apis.ConditionReady, "True")
+
+	pod := c.deployNewImage("iris").Spec
+	c.convergeUntilReady("iris")
+	const dir = "/var/run/sidenote/pseudonyms"
+	agent := pod.Containers[1]
+	c.assertEqual("Secret", pod.Volumes[0].Secret, &corev1.SecretVolumeSource{SecretName: "sidenote-pseudonyms", Optional: new(true)})
+	c.assertEqual("mounts", agent.VolumeMounts, []corev1.VolumeMount{{Name: pod.Volumes[0].Name, MountPath: dir, ReadOnly: true}})
+	c.assertEqual("has the flag", slices.Contains(agent.Args, "--pseudonym-key-file="+dir+"/key"), true)
+	c.assertEqual("mounts of the model", len(pod.Containers[0].VolumeMounts), 0)
+
+	c.putExample("pseudonyms.md", "pseudonyms")
+	c.assertConvergeUpdatesNothing()
+	settings := c.pollSettings("iris")
+	c.assertEqual("pseudonyms", settings.Redact.Pseudonyms, []string{"userid", "sessionid"})
+	c.assertEqual("headers", settings.Headers, map[string]string{"userid": "X-User"})
+	c.assertCondition(bindingName, apis.ConditionReady, "True")
+	c.assertCondition("pseudonyms", apis.ConditionReady, "True")
+
+	// Neither the rule's end nor the mount's creates a Revision.
+	c.patchBinding("pseudonyms", "spec: {logger: {redact: {pseudonyms: null, values: [email]}}}")
+	c.config.Agent.MountsPseudonymKey = false
+	c.assertConvergeUpdatesNothing()
+	c.assertEqual("volumes of the next Revision", len(c.deployNewImage("iris").Spec.Volumes), 0)
+}
+
+func TestAmendmentWithoutMountCreatesNoRevision(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.putNamespace(testNamespace, inProduction)
+	c.patchBinding(bindingName, rolloutOnNextChange)
+
+	c.putExample("pseudonyms.md", "pseudonyms")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "sidenote-pseudonyms")
+	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms, []string{"userid", "sessionid"})
+
+	c.deployNewImage("iris")
+	c.convergeUntilReady("iris")
+	c.assertCondition(bindingName, apis.ConditionReady, "True")
+}
