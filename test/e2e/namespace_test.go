@@ -109,6 +109,7 @@ func runCommand(stdin, program string, args ...string) (string, error) {
 var testImageBuilders = map[string]func() (ref string, err error){
 	"batch":         newImageBuilder("batch"),
 	"crash":         newImageBuilder("crash"),
+	"dump":          newImageBuilder("dump"),
 	"event-display": newImageBuilder("event-display"),
 	"model":         newImageBuilder("model"),
 	"one-sender":    newImageBuilder("one-sender"),
