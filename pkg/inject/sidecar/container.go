@@ -29,7 +29,7 @@ const (
 
 	tokensVolumeName = v1beta1.ReservedNamePrefix + "tokens"
 	spoolVolumeName  = v1beta1.ReservedNamePrefix + "spool"
-	keyVolumeName    = v1beta1.ReservedNamePrefix + "pseudonyms"
+	keyVolumeName    = v1beta1.ReservedNamePrefix + "pseudonym-key"
 
 	// tokenLifetimeSeconds is the Kubernetes default. The kubelet rotates a token at 80% of its lifetime.
 	tokenLifetimeSeconds = 3600
