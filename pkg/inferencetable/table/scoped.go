@@ -161,12 +161,16 @@ func (f Filter) Team(teamBy string) string {
 }
 
 // Within returns a copy of the filter that is confined to the namespace and the team that another filter names, if any.
+// The team can have several values, such as its name and its pseudonym.
 func (f Filter) Within(other Filter, teamBy string) Filter {
 	if namespace := other.Only(NamespaceColumn.Name); namespace != "" {
 		f = f.With(NamespaceColumn.Name, namespace)
 	}
-	if team := other.Team(teamBy); team != "" {
-		f = f.With(TeamField(teamBy), team)
+	for _, field := range []string{MetadataPrefix + teamBy, TeamField(teamBy)} {
+		if teams := other.Accepted(field); teamBy != "" && teams != nil {
+			f = f.With(field, "")
+			f.Where[TeamField(teamBy)] = teams
+		}
 	}
 	return f
 }

@@ -62,6 +62,9 @@ func (t *eraseTarget) summary() string {
 	if t.unsearchedWarning != "" {
 		summary += "\n" + t.unsearchedWarning
 	}
+	for _, id := range t.missingKeys {
+		summary += fmt.Sprintf("\nIt cannot match the pseudonyms of the key %s without --pseudonym-key-file.", id)
+	}
 	if len(t.preview.Kept) > 0 {
 		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
 	}

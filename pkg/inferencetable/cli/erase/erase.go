@@ -49,6 +49,7 @@ type eraseOptions struct {
 	reason           string
 	allowsOpaque     bool
 	allowedAnonymous []string
+	allowedKeys      []string
 	maxDelete        int
 	isConfirmed      bool
 }
@@ -77,6 +78,9 @@ Guide: ` + guideURL,
   # Accept that the service "fraud" has anonymous requests:
   sidenote erase user_id=42 --allow-anonymous=fraud
 
+  # Erase a user whom the sidecars have replaced by a pseudonym:
+  sidenote erase user_id=ada@example.com --pseudonym-key-file key
+
   # Erase every request that contains an email address:
   sidenote erase user@example.com
 
@@ -88,6 +92,7 @@ Guide: ` + guideURL,
 		RunE: options.run,
 	}
 	options.filter.AddTo(command)
+	options.filter.AddKeyFlag()
 	flags := command.Flags()
 	flags.StringArrayVar(&options.from, "from", []string{tableclient.DefaultLocation},
 		"`URL` of the table server's web UI. Repeat it for each server that shares the catalog. If another user or machine "+
@@ -107,6 +112,9 @@ Guide: ` + guideURL,
 			"such as images, tensors and compressed files, also in base64")
 	flags.StringSliceVar(&options.allowedAnonymous, "allow-anonymous", nil,
 		"exit with status 0 even if these `services`, or \"all\", have requests without the user_id or session_id")
+	flags.StringSliceVar(&options.allowedKeys, "allow-missing-key", nil,
+		"exit with status 0 even if requests have pseudonyms of the keys with these `IDs`, for which there is no "+
+			"--pseudonym-key-file")
 	flags.IntVar(&options.maxDelete, "max-delete", 0,
 		"delete nothing, and exit with status 2, if more than this `number` of requests match. Their scores and linked "+
 			"requests do not count, but other scores that contain the text do. By default, an erasure by text is limited "+
@@ -125,7 +133,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 		return errors.New("a filter is required, such as --where user_id=42")
 	}
 	request := erasure.Request{Filter: filter, Reason: o.reason, AllServers: true, AllowsOpaqueBodies: o.allowsOpaque}
-	request.AllowedAnonymous = o.allowedAnonymous
+	request.AllowedAnonymous, request.AllowedMissingKeys = o.allowedAnonymous, o.allowedKeys
 	if command.Flags().Changed("max-delete") {
 		request.MaxDelete = &o.maxDelete
 	}
@@ -183,7 +191,7 @@ func (o *eraseOptions) countMatches(
 ) (erasure.Matches, error) {
 	var total erasure.Matches
 	for _, target := range targets {
-		if err := target.count(ctx); err != nil {
+		if err := target.count(ctx, o.allowedKeys); err != nil {
 			return total, err
 		}
 		total.Exchanges += target.matches
@@ -329,7 +337,7 @@ func (r *erasureReport) print(out io.Writer) {
 
 func (r *erasureReport) printAnonymous(out io.Writer) {
 	if len(r.total.Anonymous) > 0 {
-		fmt.Fprintln(out, "Anonymous requests remain, which lack the user or session that you erase by:")
+		fmt.Fprintln(out, "Anonymous requests remain, which lack the user, session or attribute that you erase by:")
 	}
 	for _, rows := range r.total.Anonymous {
 		fmt.Fprintf(out, "  %s of service %q", strutil.Count(rows.Exchanges, "request"), rows.Service)
@@ -361,6 +369,10 @@ func (r *erasureReport) check(request erasure.Request) error {
 	}
 	if len(r.redacted) > 0 {
 		errs = append(errs, errors.New("the redacted requests above may match: review them, and erase by id or by text"))
+	}
+	for _, id := range r.total.MissingKeys {
+		errs = append(errs, fmt.Errorf("requests with pseudonyms of the key %[1]s may match: "+
+			"give that key with --pseudonym-key-file, or accept them with --allow-missing-key %[1]s", id))
 	}
 	if !r.total.AcceptsAnonymous() {
 		errs = append(errs, errors.New(anonymousAdvice))

@@ -33,6 +33,7 @@ type eraseTarget struct {
 	searched          int
 	unsearchedWarning string
 	preview           erasure.Preview
+	missingKeys       []string
 }
 
 func collectServers(targets []*eraseTarget) []*tableclient.Server {
@@ -44,7 +45,7 @@ func collectServers(targets []*eraseTarget) []*tableclient.Server {
 }
 
 // count finds what the erasure would delete.
-func (t *eraseTarget) count(ctx context.Context) error {
+func (t *eraseTarget) count(ctx context.Context, allowedKeys []string) error {
 	info, err := tableclient.Identify(ctx, t.servers[0])
 	if err != nil {
 		return err
@@ -65,6 +66,9 @@ func (t *eraseTarget) count(ctx context.Context) error {
 		if err := t.countSearched(ctx); err != nil {
 			return err
 		}
+	}
+	if t.missingKeys, err = t.whole.FindMissingKeys(ctx, t.filter, allowedKeys); err != nil {
+		return err
 	}
 	t.preview, err = t.whole.Preview(ctx, t.filter)
 	return err
@@ -100,6 +104,7 @@ func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report
 		}
 	}()
 
+	report.total.Add(erasure.Result{MissingKeys: t.missingKeys}) // An older server does not look for them.
 	request.Filter = t.filter
 	var stopProgress func()
 	// With several servers, the CLI first erases the scores of the matching exchanges, and the rows linked to them. No

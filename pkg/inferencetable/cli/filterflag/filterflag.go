@@ -21,13 +21,16 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // Flags select exchanges. All commands share them.
 type Flags struct {
 	Where        []string
 	since, until string
-	FlagSet      *pflag.FlagSet
+	// KeyFiles are the values of --pseudonym-key-file.
+	KeyFiles []string
+	FlagSet  *pflag.FlagSet
 	// Zone is the time zone of dates and times. Nil means the local one.
 	Zone *time.Location
 	// ShowsTimes makes parsing print the time zone to stderr, even if the filter sets no time range.
@@ -65,6 +68,30 @@ func (f *Flags) AddTo(command *cobra.Command) {
 		}
 		return fmt.Errorf("%w. To filter, use search text, --since, --until and --where NAME=VALUE", err)
 	})
+}
+
+// AddKeyFlag defines --pseudonym-key-file. Call it after AddTo.
+func (f *Flags) AddKeyFlag() {
+	f.FlagSet.StringArrayVar(&f.KeyFiles, "pseudonym-key-file", nil,
+		"`file` with a key of the sidecars' pseudonyms. A condition on a user, a session or an attribute then also "+
+			"matches the value's pseudonym. The key is not sent to the server. Repeat it for each key")
+}
+
+// addPseudonyms makes the filter match the pseudonyms of its values too.
+func (f *Flags) addPseudonyms(filter table.Filter) (table.Filter, error) {
+	takesKey := func(c table.Comparison) bool { return table.PseudonymFields(c.Field) != nil }
+	if len(f.KeyFiles) > 0 && !slices.ContainsFunc(filter.Conditions(), takesKey) {
+		return table.Filter{}, errors.New("--pseudonym-key-file needs a condition such as user_id=VALUE: " +
+			"a text does not match its pseudonym")
+	}
+	for _, path := range f.KeyFiles {
+		key, err := pseudonym.ReadKey(path)
+		if err != nil {
+			return table.Filter{}, fmt.Errorf("invalid --pseudonym-key-file: %w", err)
+		}
+		filter.AddPseudonyms(key)
+	}
+	return filter, nil
 }
 
 // ParseSearch returns the filter of the flags and of the command's arguments, which mean what they do in the search box.
@@ -127,10 +154,13 @@ func (f *Flags) parse(parse func(url.Values, time.Time) (table.Filter, error), a
 
 	zone := cmp.Or(f.Zone, time.Local)
 	filter, err := parse(parameters, time.Now().In(zone))
-	if hasPeriod := !filter.Since.IsZero() || !filter.Until.IsZero(); err == nil && (hasPeriod || f.ShowsTimes) {
+	if err != nil {
+		return table.Filter{}, err
+	}
+	if hasPeriod := !filter.Since.IsZero() || !filter.Until.IsZero(); hasPeriod || f.ShowsTimes {
 		fmt.Fprintln(f.command.ErrOrStderr(), ZoneNote(zone))
 	}
-	return filter, err
+	return f.addPseudonyms(filter)
 }
 
 // ParseWhere returns the values of --where as the URL parameters of a filter.

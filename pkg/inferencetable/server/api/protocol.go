@@ -31,6 +31,7 @@ const (
 const (
 	afterParameter             = "_after"
 	allowAnonymousParameter    = "_allow_anonymous"
+	allowMissingKeyParameter   = "_allow_missing_key"
 	allowOpaqueParameter       = "_allow_opaque_bodies"
 	allServersParameter        = "_all_servers"
 	allowUnknownParameter      = "_allow_unknown_fields"

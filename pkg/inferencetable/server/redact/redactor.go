@@ -170,7 +170,8 @@ func (r *Redactor) keepIdentity(x, original *table.Exchange) {
 		}
 	}
 	user := claims.User
-	if x.UserID == "" && !r.IsSensitiveField(user.Field) && !x.HasRedactedID(cloudevent.UserID) {
+	isMasked := user.Value == table.RedactedValue || r.IsSensitiveField(user.Field) // A sidecar without a key masks it.
+	if x.UserID == "" && !isMasked && !x.HasRedactedID(cloudevent.UserID) {
 		x.UserID = user.Value
 	}
 }

@@ -37,7 +37,8 @@ type erasureOutcome struct {
 	Exchanges int `json:"exchanges"`
 	Scores    int `json:"scores"`
 	// AllowedAnonymous lists the services whose rows without a user or session ID the operator allowed to stay.
-	AllowedAnonymous []string `json:"allowed_anonymous,omitempty"`
+	AllowedAnonymous   []string `json:"allowed_anonymous,omitempty"`
+	AllowedMissingKeys []string `json:"allowed_missing_keys,omitempty"`
 	// IsComplete is false if the erasure has failed, or has reported data that it could not remove.
 	IsComplete bool `json:"complete"`
 }

@@ -135,7 +135,7 @@ func (s *tombstoneStore) importJournal(ctx context.Context, apply func() error) 
 	return nil
 }
 
-// add durably stores a tombstone for an erasure. matcher.NeedsTombstone must be true.
+// add durably stores the tombstones for an erasure. matcher.NeedsTombstone must be true.
 func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,12 +145,14 @@ func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, no
 	if len(group.Key) == 0 {
 		group.Key = s.chooseKey()
 	}
-	added := matcher.NewTombstone(group.Key, now)
-	kept := slices.DeleteFunc(slices.Clone(group.Tombstones), added.Covers)
-	if covered := len(group.Tombstones) - len(kept); s.count()-covered >= s.limit {
+	added, kept := matcher.NewTombstones(group.Key, now), slices.Clone(group.Tombstones)
+	for _, tombstone := range added {
+		kept = slices.DeleteFunc(kept, tombstone.Covers)
+	}
+	if covered := len(group.Tombstones) - len(kept); s.count()-covered+len(added) > s.limit {
 		return errTooManyTombstones
 	}
-	group.Tombstones = append(kept, added)
+	group.Tombstones = append(kept, added...)
 
 	group.journalHeader = currentHeader
 	if err := s.journal.putJSON(ctx, name, group); err != nil {

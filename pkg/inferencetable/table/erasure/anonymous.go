@@ -30,41 +30,61 @@ type AnonymousRows struct {
 
 // countAnonymous counts, per service, the rows that lack the user or session ID by which the erasure selects. It
 // searches all services of the team, because any can hold a copy of a prompt. Call it after erasing the linked rows.
-func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
+func (w *walker) countAnonymous(ctx context.Context) error {
+	// A row is also anonymous if a sidecar without a key has dropped an attribute of the filter.
+	for _, name := range slices.Sorted(maps.Keys(w.request.Filter.Where)) {
+		if attribute := table.ParseField(name).MetadataKey; attribute != "" {
+			unkeyed := w.scope().With(table.MetadataField(attribute), "").With(table.UnkeyedMarker(attribute), "true")
+			if err := w.addAnonymous(ctx, unkeyed); err != nil {
+				return err
+			}
+		}
+	}
 	identity := w.matcher.IdentityColumn()
 	if identity == nil {
-		return nil, nil
+		return nil
 	}
 	if err := w.reportOtherSpelling(ctx, identity); err != nil {
-		return nil, fmt.Errorf("count the requests by %s: %w", identity.Name, err)
+		return fmt.Errorf("count the requests by %s: %w", identity.Name, err)
 	}
 	if err := w.reportRedactedIDs(ctx, identity); err != nil {
-		return nil, err
+		return err
 	}
-	filter := w.team.Without(identity.Name, table.AnyValue)
+	filter := w.scope().Without(identity.Name, table.AnyValue)
+	if err := w.keepNumericUser(ctx, filter); err != nil {
+		return fmt.Errorf("search the requests without %s: %w", identity.Name, err)
+	}
+	return w.addAnonymous(ctx, filter)
+}
+
+// scope selects the rows of the erasure's namespace, team and period.
+func (w *walker) scope() table.Filter {
+	filter := w.team
 	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
 	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
-	if err := w.keepNumericUser(ctx, filter); err != nil {
-		return nil, fmt.Errorf("search the requests without %s: %w", identity.Name, err)
-	}
+	return filter
+}
+
+func (w *walker) addAnonymous(ctx context.Context, filter table.Filter) error {
 	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace", "service"}, Limit: table.MaxGroups}
 	found, err := w.Querier.Aggregate(ctx, query)
 	if err != nil {
-		return nil, fmt.Errorf("count the requests without %s: %w", identity.Name, err)
+		return fmt.Errorf("count the anonymous requests: %w", err)
 	}
-	w.result.AddUnreadable(found.Unreadable...)
+	if field := table.TeamField(w.TeamBy); slices.Equal(filter.Where[field], w.team.Where[field]) {
+		// Other teams' files must not fail a team's erasure.
+		w.result.AddUnreadable(found.Unreadable...)
+	}
 	acceptsAll := slices.Contains(w.request.AllowedAnonymous, AllServices)
 	if len(found.Others) > 0 && !acceptsAll {
 		w.result.Remains = append(w.result.Remains, "the anonymous requests of more services than can be listed")
 	}
-
-	var counts []AnonymousRows
 	for _, group := range found.Groups {
 		rows := AnonymousRows{Namespace: group.Values[0], Service: group.Values[1], Exchanges: group.Exchanges}
 		rows.IsAccepted = acceptsAll || slices.Contains(w.request.AllowedAnonymous, rows.Service)
-		counts = append(counts, rows)
+		w.result.Anonymous = append(w.result.Anonymous, rows)
 	}
-	return counts, nil
+	return nil
 }
 
 // reportOtherSpelling adds a warning to Result.Remains if erasing by a metadata attribute misses rows that the
@@ -102,8 +122,8 @@ var numericID = regexp.MustCompile(`^-?[0-9]+$`)
 // user_id. No search finds every spelling of a number, such as 1.2345678E7, so it reads the bodies of all anonymous rows.
 // It therefore runs only if those could otherwise be accepted.
 func (w *walker) keepNumericUser(ctx context.Context, anonymous table.Filter) error {
-	user := w.request.Filter.Only("user_id")
-	if len(w.request.AllowedAnonymous) == 0 || !numericID.MatchString(user) {
+	users := w.request.Filter.Where["user_id"]
+	if len(w.request.AllowedAnonymous) == 0 || !slices.ContainsFunc(users, numericID.MatchString) {
 		return nil
 	}
 	var rows []*table.Exchange
@@ -113,7 +133,7 @@ func (w *walker) keepNumericUser(ctx context.Context, anonymous table.Filter) er
 		if err != nil {
 			return err
 		}
-		if len(rows) <= maxKept && x.Decoder().RequestClaims(x.RequestBody()).User.Value == user {
+		if len(rows) <= maxKept && slices.Contains(users, x.Decoder().RequestClaims(x.RequestBody()).User.Value) {
 			rows = append(rows, table.ShortColumns.Apply(x))
 		}
 	}

@@ -43,7 +43,7 @@ func (w *walker) countRedacted(ctx context.Context) error {
 			return fmt.Errorf("count the requests with redacted values: %w", err)
 		}
 		stored, mayMatch := readRedactable(x, wanted)
-		if !mayMatch || maps.Equal(stored, wanted) {
+		if !mayMatch || !slices.ContainsFunc(slices.Collect(maps.Values(stored)), table.HasPlaceholder) {
 			continue
 		}
 		count++
@@ -66,27 +66,27 @@ func (w *walker) countRedacted(ctx context.Context) error {
 }
 
 // splitRedactable separates the filter's values that redaction may have replaced from its other conditions.
-func (w *walker) splitRedactable() (others table.Filter, wanted map[string]string) {
-	others, wanted = w.request.Filter, map[string]string{}
+func (w *walker) splitRedactable() (others table.Filter, wanted map[string][]string) {
+	others, wanted = w.request.Filter, map[string][]string{}
 	for name, values := range w.request.Filter.Where {
 		attribute := table.ParseField(name).MetadataKey
 		switch {
-		case table.HasPlaceholder(values[0]), attribute != "" && attribute == w.TeamBy:
+		case slices.ContainsFunc(values, table.HasPlaceholder), attribute != "" && attribute == w.TeamBy:
 		case name == "session_id", attribute == cloudevent.SessionID:
-			wanted["session_id"] = values[0]
+			wanted["session_id"] = values
 			others = others.With(name, "")
 		case attribute != "":
-			wanted[name] = values[0]
+			wanted[name] = values
 			others = others.With(name, "")
 		}
 	}
 	return others, wanted
 }
 
-// readRedactable returns a row's values of the wanted fields, if each is the wanted value or holds a placeholder.
-func readRedactable(x *table.Exchange, wanted map[string]string) (stored map[string]string, mayMatch bool) {
+// readRedactable returns a row's values of the wanted fields, if each is a wanted value or holds a placeholder.
+func readRedactable(x *table.Exchange, wanted map[string][]string) (stored map[string]string, mayMatch bool) {
 	stored = map[string]string{}
-	for name, value := range wanted {
+	for name, values := range wanted {
 		if name == "session_id" && x.SessionID == "" {
 			name = redactedSession
 		}
@@ -94,7 +94,7 @@ func readRedactable(x *table.Exchange, wanted map[string]string) (stored map[str
 		if field := table.ParseField(name); field.IsMetadata() {
 			stored[name] = x.Metadata[field.MetadataKey]
 		}
-		if stored[name] != value && !table.HasPlaceholder(stored[name]) {
+		if !slices.Contains(values, stored[name]) && !table.HasPlaceholder(stored[name]) {
 			return nil, false
 		}
 	}

@@ -17,14 +17,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 const maxReasonBytes = 1024
 
 // Request says which exchanges an erasure deletes, and how. It is the argument of wholetable.Erasable.Erase.
 type Request struct {
-	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
-	// with [table.NotEqual] or [table.AnyValue].
+	// Filter selects the exchanges. It must have a condition, and one value for each field, beside which it can list
+	// that value's pseudonyms. It cannot have a condition with [table.NotEqual] or [table.AnyValue].
 	Filter table.Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -43,8 +44,10 @@ type Request struct {
 	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
 	AllowsOpaqueBodies bool
 	// AllowedAnonymous lists the services whose rows without a user or session ID may stay, or contains [AllServices]. It
-	// is valid only in an erasure by user or session.
+	// is valid only in an erasure by user, session or pseudonym.
 	AllowedAnonymous []string
+	// AllowedMissingKeys lists the IDs of the keys whose pseudonyms may stay unchecked: see [Table.FindMissingKeys].
+	AllowedMissingKeys []string
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(Progress)
 }
@@ -124,9 +127,14 @@ func (r Request) Validate() error {
 	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return table.Invalidf("refusing to erase every request: give a text, a field or a period")
 	}
-	for _, clause := range r.Filter.Clauses() {
-		if len(clause) > 1 {
-			return table.Invalidf("refusing to erase by several values of %.100s: erase by one at a time", clause[0].Field)
+	for field, values := range r.Filter.Where {
+		if !isOneValue(field, values) {
+			return table.Invalidf("refusing to erase by several values of %.100s: erase by one at a time", field)
+		}
+	}
+	for _, id := range r.AllowedMissingKeys {
+		if !pseudonym.IsKeyID(id) {
+			return table.Invalidf("cannot allow the missing key %.100q: give the 8 digits that follow psn_", id)
 		}
 	}
 	// Refuse negations. For example, status!=200 would match every request that still awaits its response, and a
@@ -175,8 +183,10 @@ func (r Request) validateAllowedAnonymous() error {
 		}
 	}
 	matcher, err := rowfilter.Compile(r.Filter)
-	if err == nil && !matcher.HasIdentity() {
-		return table.Invalidf("cannot allow anonymous requests: only an erasure by user_id or session_id counts them")
+	hasPseudonym := slices.ContainsFunc(r.Filter.Conditions(), func(c table.Comparison) bool { return pseudonym.Is(c.Value) })
+	if err == nil && !matcher.HasIdentity() && !hasPseudonym {
+		return table.Invalidf("cannot allow anonymous requests: only an erasure by user_id or session_id, " +
+			"or with a pseudonym key, accepts them")
 	}
 	return err
 }

@@ -29,6 +29,8 @@ type Result struct {
 	Anonymous []AnonymousRows `json:"anonymous,omitempty"`
 	// Redacted has an entry for each table in which rows hold a placeholder in place of a value of the filter.
 	Redacted []RedactedRows `json:"redacted,omitempty"`
+	// MissingKeys is the result of [Table.FindMissingKeys].
+	MissingKeys []string `json:"missing_keys,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
@@ -46,7 +48,7 @@ type Result struct {
 // request allows any unsearchable bodies and anonymous rows. The result decides the exit status of "sidenote erase",
 // and the field "complete" in the list of erasures.
 func (r *Result) IsComplete(request Request) bool {
-	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Redacted)+len(r.Unreadable) > 0
+	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Redacted)+len(r.MissingKeys)+len(r.Unreadable) > 0
 	hasOpaqueBodies := r.OpaqueBodies > 0 && !request.AllowsOpaqueBodies
 	return !hasLeftovers && !hasOpaqueBodies && r.AcceptsAnonymous() && !request.IsCascadeIncomplete
 }
@@ -101,6 +103,7 @@ func (r *Result) Add(part Result) {
 	r.Kept = append(r.Kept, part.Kept...)
 	r.Anonymous = append(r.Anonymous, part.Anonymous...)
 	r.Redacted = append(r.Redacted, part.Redacted...)
+	r.MissingKeys = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.MissingKeys, part.MissingKeys))))
 	for _, place := range part.Remains {
 		if !slices.Contains(r.Remains, place) {
 			r.Remains = append(r.Remains, place)

@@ -104,7 +104,10 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.eraseScores(ctx, nil)
 	}
 	if err == nil {
-		w.result.Anonymous, err = w.countAnonymous(ctx)
+		err = w.countAnonymous(ctx)
+	}
+	if err == nil {
+		w.result.MissingKeys, err = t.FindMissingKeys(ctx, request.Filter, request.AllowedMissingKeys)
 	}
 	if err == nil {
 		err = w.countRedacted(ctx)

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rowfilter
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
@@ -31,7 +32,7 @@ var (
 type Tombstone struct {
 	// Identity is the hash of the condition on the user or the session.
 	Identity []byte `json:"identity"`
-	// Conditions maps the name of each other field to the hash of its value.
+	// Conditions maps the name of each other field to the concatenated hashes of its values.
 	Conditions map[string][]byte `json:"conditions,omitempty"`
 	// MinTime and MaxTime bound the erased period in Unix microseconds, inclusively. They are integers because a
 	// time.Time outside the years 0 to 9999 cannot be encoded as JSON.
@@ -44,8 +45,7 @@ type Tombstone struct {
 // a session and use only equalities, because a tombstone stores hashes of the values.
 func (m *Matcher) NeedsTombstone() bool {
 	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && !m.filter.HasIDs()
-	hasSingleValues := len(m.filter.Conditions()) == len(m.filter.Where)
-	return m.HasIdentity() && hasOnlyEqualities && hasSingleValues && m.filter.Scope == nil
+	return m.HasIdentity() && hasOnlyEqualities && m.filter.Scope == nil
 }
 
 // HasIdentity reports whether a filter selects a user or a session.
@@ -74,27 +74,35 @@ func (m *Matcher) firstName(fields []string) string {
 	return ""
 }
 
-// NewTombstone returns the tombstone for an erasure at a time. NeedsTombstone must be true.
-func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
+// NewTombstones returns the tombstones for an erasure at a time: one for the user or session, and one for each of its
+// pseudonyms. NeedsTombstone must be true.
+func (m *Matcher) NewTombstones(key []byte, now time.Time) (tombstones []Tombstone) {
 	identity := m.firstName(identityFields)
+	for _, id := range m.filter.Where[identity] {
+		tombstones = append(tombstones, m.newTombstone(key, identity, id, now))
+	}
+	return tombstones
+}
+
+func (m *Matcher) newTombstone(key []byte, identity, id string, now time.Time) Tombstone {
 	t := Tombstone{
-		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), m.filter.Only(identity)),
+		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), id),
 		Conditions: make(map[string][]byte),
 		MinTime:    int64(m.TimeRange().Min),
 		MaxTime:    int64(min(m.TimeRange().Max, table.NewTimestamp(now)-1)),
 		ExpiresAt:  now.UTC().Add(TombstoneLifetime),
 	}
 
-	for name := range m.filter.Where {
+	for _, c := range m.filter.Conditions() {
+		name, wanted := c.Field, c.Value
 		if name == identity {
 			continue
 		}
-		wanted := m.filter.Only(name)
 		if column := table.ParseField(name).Columns[0]; column.Type == table.TypeInt || column.Type == table.TypeBool {
-			low, high, _ := table.Comparison{Field: name, Value: wanted}.Range() // Compile has checked it.
+			low, high, _ := c.Range() // Compile has checked it.
 			wanted = formatRange(low, high)
 		}
-		t.Conditions[name] = t.conditionHash(key, name, wanted)
+		t.Conditions[name] = append(t.Conditions[name], t.conditionHash(key, name, wanted)...)
 	}
 	return t
 }
@@ -116,7 +124,7 @@ func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
 		return false
 	}
 	for name, wanted := range t.Conditions {
-		isWanted := func(value string) bool { return hmac.Equal(wanted, t.conditionHash(key, name, value)) }
+		isWanted := func(value string) bool { return bytes.Contains(wanted, t.conditionHash(key, name, value)) }
 		if !slices.ContainsFunc(conditionValues(name, x), isWanted) {
 			return false
 		}

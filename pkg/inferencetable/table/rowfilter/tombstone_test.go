@@ -36,32 +36,34 @@ func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 	}
 
 	for query, wantMatches := range map[string]int{
-		"user_id=erika-m":                           4,
-		"userid=erika-m":                            4,
-		"metadata.userid=erika-m":                   4,
-		"session_id=erika-mrisk-team":               2,
-		"session_id=erika-m":                        0,
-		"session_id=erika-mrisk-team&user_id=max-m": 0,
-		"user_id=erika-m&team=risk-team":            2,
-		"user_id=erika-m&owner=risk-team":           0,
-		"user_id=erika-m&id=risk-team":              2,
-		"user_id=erika-m&status=5xx":                2,
-		"user_id=erika-m&status=200&failed=false":   2,
-		"user_id=erika-m&status=500":                0,
-		"user_id=erika-m&since=1h":                  2,
-		"user_id=erika-m&until=1h":                  2,
+		"user_id=erika-m":                                4,
+		"user_id=erika-m&user_id=max-m":                  8,
+		"user_id=erika-m&team=risk-team&team=other-team": 4,
+		"userid=erika-m":                                 4,
+		"metadata.userid=erika-m":                        4,
+		"session_id=erika-mrisk-team":                    2,
+		"session_id=erika-m":                             0,
+		"session_id=erika-mrisk-team&user_id=max-m":      0,
+		"user_id=erika-m&team=risk-team":                 2,
+		"user_id=erika-m&owner=risk-team":                0,
+		"user_id=erika-m&id=risk-team":                   2,
+		"user_id=erika-m&status=5xx":                     2,
+		"user_id=erika-m&status=200&failed=false":        2,
+		"user_id=erika-m&status=500":                     0,
+		"user_id=erika-m&since=1h":                       2,
+		"user_id=erika-m&until=1h":                       2,
 	} {
 		t.Run(query, func(t *testing.T) {
 			matcher := compileQuery(t, query, erasedAt)
 			if !matcher.NeedsTombstone() {
 				t.Fatal("the filter needs no tombstone")
 			}
-			stored, err := json.Marshal(matcher.NewTombstone(key, erasedAt))
+			stored, err := json.Marshal(matcher.NewTombstones(key, erasedAt))
 			if err != nil || strings.Contains(string(stored), "erika-m") || strings.Contains(string(stored), "risk-team") {
 				t.Fatalf("got %s and error %v, want no values", stored, err)
 			}
-			tombstones := make([]Tombstone, 1)
-			if err := json.Unmarshal(stored, &tombstones[0]); err != nil {
+			var tombstones []Tombstone
+			if err := json.Unmarshal(stored, &tombstones); err != nil {
 				t.Fatal(err)
 			}
 
@@ -92,8 +94,7 @@ func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 // An earlier release has stored the name agent for the column agent_instance. Today that name means an attribute.
 func TestTombstoneWithTheFormerNameOfAColumn(t *testing.T) {
 	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")
-	tombstone := compileQuery(t, "user_id=42&agent=one", erasedAt).NewTombstone(key, erasedAt)
-	set := NewTombstoneSet(key, []Tombstone{tombstone})
+	set := NewTombstoneSet(key, compileQuery(t, "user_id=42&agent=one", erasedAt).NewTombstones(key, erasedAt))
 	for x, want := range map[*table.Exchange]bool{
 		{UserID: "42", AgentInstance: "one"}:                        true,
 		{UserID: "42", Metadata: map[string]string{"agent": "one"}}: true,

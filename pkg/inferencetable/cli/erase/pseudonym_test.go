@@ -1,0 +1,230 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erase
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
+)
+
+const ada = "ada@example.com"
+
+type keyFile struct {
+	*pseudonym.Key
+	secret, flag string
+}
+
+func newKeyFile(t *testing.T, word string) keyFile {
+	secret, path := strings.Repeat(word, 32), filepath.Join(t.TempDir(), "key")
+	key, err := pseudonym.ParseKey([]byte(secret))
+	if err := errors.Join(err, os.WriteFile(path, []byte(secret+"\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return keyFile{Key: key, secret: secret, flag: " --pseudonym-key-file " + path}
+}
+
+// An erasure exits with 0 exactly if it has all keys of its field, and then leaves nothing of hers. It never deletes
+// another person's row.
+func TestEraseByPseudonymsModel(t *testing.T) {
+	keys := []keyFile{newKeyFile(t, "old"), newKeyFile(t, "new")}
+	for seed := range uint64(16) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		field := [][2]string{
+			{"user_id", "userid"}, {"session_id", "sessionid"}, {"customer", "customer"}, {"id", "requestid"},
+		}[seed/2%4]
+		s, flags := newShop(t, 1+int(seed%2)), ""
+		isGiven := []bool{random.IntN(3) > 0, random.IntN(3) > 0, true} // The last stands for no pseudonym.
+		for i, key := range keys {
+			if isGiven[i] {
+				flags += key.flag
+			}
+		}
+		var lines, kept, missing []string
+		for n := range 8 {
+			id, person, i := fmt.Sprint("row", n), []string{ada, "bob"}[random.IntN(2)], random.IntN(3)
+			if person != ada || !isGiven[i] {
+				kept = append(kept, id)
+			}
+			if !isGiven[i] {
+				missing = append(missing, "--allow-missing-key "+keys[i].ID())
+			}
+			if i < len(keys) {
+				person = keys[i].Pseudonym(person)
+			}
+			lines = append(lines, fmt.Sprintf("%s llm 100 %s=%s", id, field[1], person))
+		}
+		addLinked(t, strings.Join(lines[:4], "\n"), s.servers...)
+		s.servers[0].MustFlush()
+		addLinked(t, strings.Join(lines[4:], "\n"), s.servers...)
+
+		erase := "erase --yes " + field[0] + "=" + ada + flags
+		clitest.CheckResult(t, s.run(erase), min(len(missing), 1), missing...)
+		checkRows(t, strings.Join(kept, " "), s.servers...)
+		clitest.CheckResult(t, s.run(erase+" "+strings.Join(missing, " ")), 0)
+	}
+}
+
+func TestMissingKeysCountOnlyInTheScope(t *testing.T) {
+	key, other := newKeyFile(t, "risk"), newKeyFile(t, "sales")
+	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
+	addLinked(t, fmt.Sprintf(`
+		a llm 100 team=risk userid=%s sessionid=%s
+		b chat 100 team=sales userid=%s
+		c game 100 team=games userid=psn_player`, key.Pseudonym("bob"), key.Pseudonym("s"), other.Pseudonym("bob")), source)
+	for _, test := range []struct {
+		args   string
+		status int
+		output string
+	}{
+		{"user_id=ada team=risk", 1, "the key " + key.ID()},
+		{"user_id=ada session_id=s team=risk", 1, "the key " + key.ID()},
+		{"user_id=ada team=risk" + other.flag, 1, "the key " + key.ID()},
+		{"user_id=ada" + key.flag, 1, "the key " + other.ID()},
+		{"user_id=ada team=risk" + key.flag, 0, ""},
+		{"user_id=ada service=llm" + key.flag, 0, ""},
+		{"user_id=ada team=games", 0, ""},
+		{"user_id=ada namespace=bank", 0, ""},
+		{"user_id=ada --until 1h", 0, ""},
+		{"user_id=" + key.Pseudonym("ada"), 0, ""},
+		{"user_id=ada user_id=bob" + key.flag, 2, "several values"},
+		{"user_id=" + key.Pseudonym("ada") + " user_id=" + key.Pseudonym("bob"), 2, "several values"},
+		{"--allow-missing-key user_id=ada team=risk", 2, "8 digits"},
+		{"--max-delete=9 ada" + key.flag, 2, "needs a condition"},
+		{"user_id=ada --pseudonym-key-file " + os.DevNull, 2, "at least 32"},
+	} {
+		clitest.CheckResult(t, cli.Run(t, "erase --yes --from "+source.URL+" "+test.args), test.status, test.output)
+	}
+	checkRows(t, "a b c", source)
+}
+
+func TestEraseInAPseudonymizedTeam(t *testing.T) {
+	key := newKeyFile(t, "key")
+	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
+	addLinked(t, "before llm 100 team=risk\nafter llm 100 team="+key.Pseudonym("risk")+"\nother llm 100 team=sales", source)
+	erase := "erase --yes team=risk --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 1 ", key.ID())
+	clitest.CheckResult(t, cli.Run(t, erase+key.flag), 0, "Erased 1 ")
+	checkRows(t, "other", source)
+}
+
+func TestEraseByPseudonymTakesLinksVotesAndLateEvents(t *testing.T) {
+	old, key := newKeyFile(t, "old"), newKeyFile(t, "new")
+	for _, servers := range []int{1, 2} {
+		s, at := newShop(t, servers), time.Now().Add(-time.Minute)
+		s.gateway.chat("hers", at, time.Second, key.Pseudonym(ada), "Aardvark", 1) // Only the body has the user.
+		s.model.chat("hers", at, time.Millisecond, "", "Aardvark", 1)
+		s.servers[0].AddChat(1, "Dormouse", "Hello")
+
+		clitest.CheckResult(t, s.run("erase --yes userid=nobody --allow-anonymous=all"), 1, key.ID())
+		from := ""
+		for _, server := range s.servers {
+			from += " --from " + intercept(t, server, func(r *http.Request) error {
+				if dump, _ := httputil.DumpRequest(r, true); strings.Contains(string(dump), key.secret) {
+					t.Errorf("%s has the key", r.URL.Path)
+				}
+				return nil
+			})
+		}
+		erased := cli.Run(t, "erase --yes namespace=shop user_id="+ada+old.flag+key.flag+from)
+		clitest.CheckResult(t, erased, 0, "Erased 2 requests")
+		for n, user := range []string{ada, old.Pseudonym(ada), key.Pseudonym(ada), key.Pseudonym("bob")} {
+			s.gateway.chat(fmt.Sprint("late", n), at, time.Second, user, "Hello", 1)
+		}
+		checkRows(t, "exchange-1 gateway-late3", s.servers...)
+
+		addScore(t, s.servers[0], 9, ada, "Bluebird", table.ScoreWaiting)
+		addScore(t, s.servers[0], 9, key.Pseudonym(ada), "Chipmunk", table.ScoreWaiting)
+		clitest.CheckResult(t, cli.Run(t, "erase --yes user_id="+ada+key.flag+from), 0, "Erased 2 scores")
+		checkBytes(t, []string{s.bucketDir, s.servers[0].Dir}, "Aardvark Bluebird Chipmunk Dormouse", "Dormouse")
+	}
+}
+
+func TestFindTakesTheRealValue(t *testing.T) {
+	old, key, source := newKeyFile(t, "old"), newKeyFile(t, "new"), clitest.NewTable(t)
+	var lines []string
+	for n, user := range []string{ada, old.Pseudonym(ada), key.Pseudonym(ada), key.Pseudonym("bob")} {
+		lines = append(lines, fmt.Sprintf("row%d llm 100 userid=%s", n, user))
+	}
+	addLinked(t, strings.Join(lines, "\n"), source)
+	source.MustFlush()
+	for _, from := range []string{source.URL, source.Dir} {
+		for args, want := range map[string][]string{
+			"user_id=" + ada + old.flag + key.flag:  {"3 of 3"},
+			"userid=" + ada + key.flag:              {"2 of 2", "these keys: " + old.ID() + "\n"},
+			"user_id=Ada@Example.com" + key.flag:    {"1 of 1"},
+			"user_id!=" + ada + old.flag + key.flag: {"1 of 1"},
+			"user_id=(any)" + key.flag:              {"4 of 4"},
+			"user_id=bob":                           {"No request matches", key.ID()},
+		} {
+			clitest.CheckResult(t, cli.Run(t, "find --from "+from+" "+args), 0, want...)
+		}
+	}
+}
+
+func TestAPINamesMissingKeys(t *testing.T) {
+	key, source := newKeyFile(t, "key"), clitest.NewTable(t)
+	addLinked(t, "a llm 100 userid="+key.Pseudonym(ada)+"\nb llm 100 userid="+key.Pseudonym("bob"), source)
+	for _, test := range []struct {
+		options    string
+		isComplete bool
+	}{{"", false}, {"&_allow_missing_key=" + key.ID(), true}, {"&user_id=" + key.Pseudonym(ada), true}} {
+		target := source.URL + "/api/v1/exchanges?user_id=" + url.QueryEscape(ada) + test.options
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodDelete, target, nil)
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(response.Body)
+		response.Body.Close()
+		isNamed := strings.Contains(string(body), `"missing_keys":["`+key.ID()+`"]`)
+		if response.StatusCode != http.StatusOK || isNamed == test.isComplete {
+			t.Errorf("%s: got %s and %s", target, response.Status, body)
+		}
+	}
+	checkRows(t, "b", source)
+}
+
+func TestRowsWhoseAttributeWasDroppedWithoutAKeyAreAnonymous(t *testing.T) {
+	key, s := newKeyFile(t, "key"), newShop(t, 1)
+	for id, metadata := range map[string]string{"dropped": `{"unkeyed.customer":"true"}`, "none": "{}"} {
+		s.model.send("request", id, time.Now(), "{}", map[string]string{"annotations": metadata})
+	}
+	s.gateway.send("request", "hers", time.Now(), "{}", map[string]string{"customer": key.Pseudonym(ada)})
+	erase := "erase --yes customer=" + ada + key.flag
+	clitest.CheckResult(t, s.run(erase), 1, "Erased 1 request", `1 request of service "llm"`)
+	clitest.CheckResult(t, s.run(erase+" --allow-anonymous=llm"), 0)
+}
+
+func TestMaskedUserOfASidecarWithoutAKeyIsAnonymous(t *testing.T) {
+	source := clitest.NewServerWith(t, func(options *embedded.Options) { options.Redact.Values = []string{"email"} })
+	model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
+	// The table's own redaction changes the request, and must not take the mask for the user.
+	request := `{"model":"m","user":"***","messages":[{"role":"user","content":"Write to bob@example.com"}]}`
+	model.send("request", "1", time.Now(), request, map[string]string{"sidenotepseudonyms": "data,userid"})
+	model.send("response", "1", time.Now(), "{}", nil)
+	erase := "erase --yes user_id=" + ada + " --from " + source.URL
+	if got := anonymousCounts(cli.Run(t, erase)); !slices.Equal(got, []string{`1 request of service "llm" in namespace "shop"`}) {
+		t.Errorf("got the anonymous rows %q, want one", got)
+	}
+	clitest.CheckResult(t, cli.Run(t, erase+" --allow-anonymous=llm"), 0)
+}

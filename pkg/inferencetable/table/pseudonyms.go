@@ -1,0 +1,46 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
+)
+
+// PseudonymFields returns the fields in which a pseudonym can stand for a value of a [Field]. The columns user_id and
+// session_id have their attribute's value, and also the IDs from bodies.
+func PseudonymFields(name string) []string {
+	switch attribute := ParseField(name).MetadataKey; {
+	case name == "user_id", attribute == cloudevent.UserID:
+		return []string{"user_id"}
+	case name == "session_id", attribute == cloudevent.SessionID:
+		return []string{"session_id"}
+	case name == anyIDField:
+		return []string{"request_id", "client_request_id"}
+	case name == "request_id", name == "client_request_id", ParseField(name).IsMetadata():
+		return []string{name}
+	}
+	return nil
+}
+
+// UnkeyedMarker returns the key in Metadata that marks a row whose sidecar dropped an attribute, because it had no key
+// for the pseudonym. The dot keeps the key distinct from all attributes. The value is "true".
+func UnkeyedMarker(attribute string) string {
+	return "unkeyed." + attribute
+}
+
+// AddPseudonyms makes each value of a field with [PseudonymFields] also stand for its pseudonym under key. The
+// value stays, for the rows of sidecars that make no pseudonyms. It modifies f.Where.
+func (f *Filter) AddPseudonyms(key *pseudonym.Key) {
+	for _, c := range f.Conditions() {
+		if PseudonymFields(c.Field) != nil && !c.IsWildcard() && !c.Operator.HasOrder() && !c.searchesText() {
+			c.Value = key.Pseudonym(c.Value)
+			_ = f.addComparison(c, time.Time{}) // It is as valid as before.
+		}
+	}
+}
