@@ -89,7 +89,7 @@ func takeOver(t *testing.T, dir string, remote []string, record tableRecord, res
 	restarted := startServer(t, Current, dir, remote)
 	readRows(t, Current, restarted.ui).AssertKept(t, rows)
 	for _, filter := range []string{"Wilhelmina --allow-opaque-bodies", "user_id=user-1", "agent_instance=sidecar-2"} {
-		restarted.cli(append([]string{"erase", "--yes", "--max-delete=1000"}, strings.Fields(filter)...)...)
+		restarted.cli(append([]string{"erase", "--yes", "--max-delete=1000", "--allow-linked"}, strings.Fields(filter)...)...)
 		answers["after erase "+filter] = restarted.find("namespace=team-a")
 	}
 	restarted.query(answers, "erased")

@@ -130,10 +130,10 @@ func (s *shop) count(filter table.Filter) int {
 
 var printedCommand = regexp.MustCompile(`(?m)^  sidenote (erase .*)$`)
 
-// followCommands runs the commands that an erasure has printed.
+// followCommands runs the commands that an erasure has printed. Their rows can be linked to one another.
 func followCommands(t *testing.T, result clitest.Result) {
 	for _, match := range printedCommand.FindAllStringSubmatch(result.String(), -1) {
-		clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(match[1], "'", "")+" --yes"), 0)
+		clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(match[1], "'", "")+" --yes --allow-linked"), 0)
 	}
 }
 

@@ -110,8 +110,12 @@ func (t *eraseTarget) describeRedacted(rows erasure.RedactedRows) string {
 		strutil.Count(rows.Exchanges, "request"), command)
 }
 
-// describeKept returns a comment about an exchange, and on a second line the command that erases it.
-func (t *eraseTarget) describeKept(x erasure.KeptExchange) string {
+// describeKept returns a comment about an exchange, and the command that erases it, or shows it if it may be a stranger's.
+func (t *eraseTarget) describeKept(x erasure.KeptExchange) (comment, command string) {
+	if x.Reason == erasure.KeptPossibleTurn {
+		find := t.commandLine("find", t.servers[:1], x.Namespace, []string{"conversation_id=" + x.ConversationID})
+		return string(x.Reason) + ": review the turns, and erase by id", find + " --limit 0"
+	}
 	// Select by more than the ID, because a client of KServe's logger can give many exchanges the same ID.
 	var conditions []string
 	for _, condition := range [][2]string{
@@ -122,11 +126,11 @@ func (t *eraseTarget) describeKept(x erasure.KeptExchange) string {
 			conditions = append(conditions, name+"="+value)
 		}
 	}
-	comment := string(x.Reason)
+	comment = string(x.Reason)
 	if x.Reason == erasure.KeptOtherTeam {
 		comment += ". A client can have chosen the ID that links it: check the request first"
 	}
-	return fmt.Sprintf("# %s\n  %s", comment, t.commandLine("erase", t.servers, x.Namespace, conditions))
+	return comment, t.commandLine("erase", t.servers, x.Namespace, conditions)
 }
 
 // commandLine returns a command that selects some rows of a namespace from this table.

@@ -47,6 +47,7 @@ type eraseOptions struct {
 	cluster          tableclient.ClusterFlags
 	skipsOthers      bool
 	reason           string
+	allowsLinked     bool
 	allowsOpaque     bool
 	allowedAnonymous []string
 	allowedKeys      []string
@@ -62,10 +63,10 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Short: "Permanently delete requests from an inference table",
 		Long: `Permanently delete the requests that match the conditions and contain the phrase
 TEXT, with their scores and their replayed or judged copies. An erasure by user
-or session also deletes what other services logged for the same requests, and one
-by text lists that. The command is safe to run again. It asks for confirmation on
-a terminal. Without one it needs --yes, and an erasure by text then needs
---max-delete.
+or session also deletes what other services logged for the same requests. Other
+linked requests are listed, unless the filter has only a namespace, team, service,
+component or period. The command is safe to run again. It asks for confirmation on
+a terminal. Without one it needs --yes, and for a text also --max-delete.
 
 Exit status 0 means that these requests are gone from the table. With status 1,
 the command lists what remains or what it could not check, such as anonymous
@@ -110,6 +111,8 @@ Guide: ` + guideURL,
 	flags.BoolVar(&options.allowsOpaque, "allow-opaque-bodies", false,
 		"exit with status 0 even if there are bodies that cannot be read as text, "+
 			"such as images, tensors and compressed files, also in base64")
+	flags.BoolVar(&options.allowsLinked, "allow-linked", false,
+		"exit with status 0 even if linked requests are kept, such as other hops and later turns")
 	flags.StringSliceVar(&options.allowedAnonymous, "allow-anonymous", nil,
 		"exit with status 0 even if these `services`, or \"all\", have requests without the user_id or session_id")
 	flags.StringSliceVar(&options.allowedKeys, "allow-missing-key", nil,
@@ -134,6 +137,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	}
 	request := erasure.Request{Filter: filter, Reason: o.reason, AllServers: true, AllowsOpaqueBodies: o.allowsOpaque}
 	request.AllowedAnonymous, request.AllowedMissingKeys = o.allowedAnonymous, o.allowedKeys
+	request.AllowsLinked = o.allowsLinked
 	if command.Flags().Changed("max-delete") {
 		request.MaxDelete = &o.maxDelete
 	}
@@ -364,8 +368,9 @@ func (r *erasureReport) check(request erasure.Request) error {
 	if len(r.remains) > 0 {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
 	}
-	if len(r.kept) > 0 {
-		errs = append(errs, errors.New("the requests above were kept: save their commands, because a second run may not list them"))
+	if !r.total.AcceptsKept(request) {
+		errs = append(errs, errors.New("the requests above were kept: save their commands, because a second run may not "+
+			"list them. --allow-linked accepts linked requests"))
 	}
 	if len(r.redacted) > 0 {
 		errs = append(errs, errors.New("the redacted requests above may match: review them, and erase by id or by text"))

@@ -100,6 +100,44 @@ func TestEraseByTextListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
 	}
 }
 
+func TestEraseListsTheLaterTurnsOfAConversation(t *testing.T) {
+	start := func(servers int, session string) *shop {
+		s, at := newShop(t, servers), time.Now().Add(-time.Minute)
+		var history string
+		for i, text := range []string{"Hello", "I am Erika", "I live in Elm Lane", "Goodbye"} {
+			at = at.Add(time.Second)
+			question, answer := fmt.Sprintf(`{"role":"user","content":%q}`, text), `{"role":"assistant","content":"Go on"}`
+			attributes := map[string]string{"sessionid": session}
+			s.model.send("request", fmt.Sprint(i), at, `{"model":"m","messages":[`+history+question+`]}`, attributes)
+			s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer+`}]}`, attributes)
+			if session == "" {
+				history += question + "," + answer + ","
+			}
+		}
+		s.model.chat("stranger", at, time.Millisecond, "", "Opening hours", 1)
+		return s
+	}
+	for _, servers := range []int{1, 2} {
+		for _, filter := range []string{"Erika --max-delete=1", "correlation_id=llm-1"} {
+			s := start(servers, "chat-7")
+			s.checkKept(s.run("erase --yes "+filter), "the same session", "llm-2", "llm-3")
+		}
+		s := start(servers, "chat-7")
+		clitest.CheckResult(t, s.run("erase --yes correlation_id=llm-3"), 0)
+		clitest.CheckResult(t, s.run("erase --yes correlation_id=llm-1 --allow-linked --reason accepted"), 0, "llm-2")
+		if !s.isListedAsComplete("accepted") {
+			t.Error("the erasure is not listed as complete")
+		}
+
+		s = start(servers, "")
+		result := s.run("erase --yes correlation_id=llm-1")
+		s.checkKept(result, "strangers can share")
+		_, command, _ := strings.Cut(result.String(), "  sidenote find ")
+		command, _, _ = strings.Cut(strings.ReplaceAll(command, "'", ""), "\n")
+		clitest.CheckResult(t, cli.Run(t, "find "+command), 0, "Elm Lane", "3 of 3")
+	}
+}
+
 // appendOlderRow stores a request without the columns that ingestion derives from its body.
 func (s *shop) appendOlderRow(id, contentType, body string) {
 	now := time.Now()
@@ -131,7 +169,7 @@ func TestEraseListsTheOlderRowsThatItWouldFindIfTheyWereNew(t *testing.T) {
 			s := newShop(t, servers)
 			s.appendOlderRow("hers", test.contentType, test.hers)
 			s.appendOlderRow("others", test.contentType, test.others)
-			s.checkKept(s.run("erase --yes "+test.filter), "an older row", "hers")
+			s.checkKept(s.run("erase --yes --allow-linked "+test.filter), "an older row", "hers")
 			clitest.CheckResult(t, s.run("erase --yes "+test.filter), 0)
 		}
 	}

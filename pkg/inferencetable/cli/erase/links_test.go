@@ -125,6 +125,19 @@ func TestEraseFollowsLinks(t *testing.T) {
 		"hops of another erasure": {rows: `
 			gate gateway 300 requestid=q
 			model llm 100 requestid=q`, filter: "--where service=gateway", kept: "model", unlisted: "model"},
+		"hops of a team's service": {rows: `
+			gate gateway 300 requestid=q component=predictor
+			model llm 100 requestid=q`,
+			filter: "namespace=shop service=gateway component=predictor --since 1h", kept: "model", unlisted: "model"},
+		"hops of an ID": {rows: `
+			gate gateway 300 requestid=q
+			model llm 100 requestid=q`, filter: "id=gate", output: "an inner hop", kept: "model"},
+		"hops of an attribute": {rows: `
+			gate gateway 300 requestid=q
+			model llm 100 requestid=q customer=c`, filter: "customer=c", output: "an outer hop", kept: "gate"},
+		"hops of a comparison": {rows: `
+			gate gateway 300 requestid=q
+			model llm 100 requestid=q`, filter: "duration_ms>200", output: "an inner hop", kept: "model"},
 		"copies and their hops": {rows: `
 			chat llm 100
 			replay gateway 300 derivedfrom=chat requestid=q
@@ -151,7 +164,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET
 			a llm 100 response=resp_0123456789abcdef httpmethod=GET userid=7
 			b llm 100 response=resp_0123456789abcdef httpmethod=GET namespace=bank
-			c other 100 response=resp_0123456789abcdef httpmethod=GET`, filter: "id=post", kept: "a b c", unlisted: "b c"},
+			c other 100 response=resp_0123456789abcdef httpmethod=GET`, filter: "id=post", kept: "a b c"},
 		"fetch by another user": {rows: `
 			post llm 100 response=resp_0123456789abcdef userid=42
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET userid=7`,
@@ -197,6 +210,15 @@ func TestEraseFollowsNoLinkToAnotherTeam(t *testing.T) {
 	result := cli.Run(t, "erase --yes --where user_id=42 --from "+source.URL)
 	clitest.CheckResult(t, result, 1, "keeps and lists 2 linked")
 	checkRows(t, "copy model", source)
+}
+
+func TestOnlyTheTeamAttributeMakesARetention(t *testing.T) {
+	for teamBy, want := range map[string]int{"team": 0, "": 1} {
+		source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = teamBy })
+		addLinked(t, "gate gateway 300 requestid=q team=a\nmodel llm 100 requestid=q team=b", source)
+		clitest.CheckResult(t, cli.Run(t, "erase --yes team=a --from "+source.URL), want)
+		checkRows(t, "model", source)
+	}
 }
 
 func TestAnotherTeamCannotShieldAHop(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/tableprogress"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
@@ -87,24 +88,21 @@ func (t *eraseTarget) countSearched(ctx context.Context) error {
 // erase deletes the matching rows, on one server at a time so that servers do not rewrite the same files. With several
 // servers, it first erases the scores and linked rows of the matches, and stops if that fails. After that, a failing
 // server does not stop the others.
-func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report *erasureReport) (err error) {
+func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report *erasureReport) error {
 	var kept []erasure.KeptExchange
 	defer func() {
-		// kept lists the exchanges that are linked to a matching one, but are not erased. If an error left it empty, use
-		// the preview's list, because a rerun cannot find these exchanges once the matching ones are gone.
-		if err != nil && len(kept) == 0 {
-			kept = t.preview.Kept
-		}
-		isListed := make(map[erasure.KeptExchange]bool) // Servers that share a catalog search the same files.
-		for _, x := range kept {
-			if !isListed[x] {
-				isListed[x] = true
-				report.kept = append(report.kept, t.describeKept(x))
+		// Add the preview's list. After an error, a rerun cannot find these exchanges once the matching ones are gone, and
+		// an older server lists fewer.
+		isListed := make(map[string]bool) // Servers that share a catalog search the same files.
+		for _, x := range slices.Concat(kept, t.preview.Kept) {
+			if comment, command := t.describeKept(x); !isListed[command] {
+				isListed[command] = true
+				report.kept = append(report.kept, "# "+comment+"\n  "+command)
 			}
 		}
 	}()
 
-	report.total.Add(erasure.Result{MissingKeys: t.missingKeys}) // An older server does not look for them.
+	report.total.Add(erasure.Result{MissingKeys: t.missingKeys, Kept: t.preview.Kept}) // An older server misses some.
 	request.Filter = t.filter
 	var stopProgress func()
 	// With several servers, the CLI first erases the scores of the matching exchanges, and the rows linked to them. No

@@ -75,6 +75,7 @@ func eraseOptions(request *erasure.Request) options {
 		textOption(reasonParameter, &request.Reason),
 		flagOption(allServersParameter, &request.AllServers),
 		listOption(allowAnonymousParameter, &request.AllowedAnonymous),
+		flagOption(allowLinkedParameter, &request.AllowsLinked),
 		listOption(allowMissingKeyParameter, &request.AllowedMissingKeys),
 		flagOption(allowOpaqueParameter, &request.AllowsOpaqueBodies),
 		pointerOption(maxDeleteParameter, &request.MaxDelete, strconv.Itoa, parseLimit),

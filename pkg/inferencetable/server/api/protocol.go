@@ -31,6 +31,7 @@ const (
 const (
 	afterParameter             = "_after"
 	allowAnonymousParameter    = "_allow_anonymous"
+	allowLinkedParameter       = "_allow_linked"
 	allowMissingKeyParameter   = "_allow_missing_key"
 	allowOpaqueParameter       = "_allow_opaque_bodies"
 	allServersParameter        = "_all_servers"

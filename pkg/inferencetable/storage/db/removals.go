@@ -39,6 +39,7 @@ type erasureOutcome struct {
 	// AllowedAnonymous lists the services whose rows without a user or session ID the operator allowed to stay.
 	AllowedAnonymous   []string `json:"allowed_anonymous,omitempty"`
 	AllowedMissingKeys []string `json:"allowed_missing_keys,omitempty"`
+	AllowsLinked       bool     `json:"allowed_linked,omitempty"`
 	// IsComplete is false if the erasure has failed, or has reported data that it could not remove.
 	IsComplete bool `json:"complete"`
 }

@@ -126,16 +126,15 @@ func (w *walker) keepNumericUser(ctx context.Context, anonymous table.Filter) er
 	if len(w.request.AllowedAnonymous) == 0 || !slices.ContainsFunc(users, numericID.MatchString) {
 		return nil
 	}
-	var rows []*table.Exchange
 	found := w.Querier.Select(ctx, table.Query{Filter: anonymous, Projection: table.WithoutTexts})
 	// The count of the anonymous rows reports the unreadable files.
 	for x, err := range table.SkipUnreadable(found, nil) {
 		if err != nil {
 			return err
 		}
-		if len(rows) <= maxKept && slices.Contains(users, x.Decoder().RequestClaims(x.RequestBody()).User.Value) {
-			rows = append(rows, table.ShortColumns.Apply(x))
+		if len(w.result.Kept) < maxKept && slices.Contains(users, x.Decoder().RequestClaims(x.RequestBody()).User.Value) {
+			w.result.Kept = append(w.result.Kept, NewKeptExchange(table.ShortColumns.Apply(x), KeptNumericUser))
 		}
 	}
-	return w.keep(ctx, rows, KeptNumericUser)
+	return nil
 }

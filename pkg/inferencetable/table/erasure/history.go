@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
-// storedHistories finds the turns that continue a match of a text without resending it, because the model server has
+// storedHistories finds the turns that continue a match without resending it, because the model server has
 // stored it. It follows the IDs in the bodies: a conversation ID alone would lose the link at a restart of the table.
 type storedHistories struct {
 	// since has the time of the oldest match at each endpoint.
@@ -101,7 +101,7 @@ func echoedPreviousID(x *table.Exchange) string {
 	return ""
 }
 
-// keepLaterTurns reports the later turns of the stored histories that have the erasure's text.
+// keepLaterTurns reports the later turns of the stored histories that have a match.
 func (w *walker) keepLaterTurns(ctx context.Context) error {
 	for at, since := range w.histories.since {
 		filter := w.team.With("namespace", at.namespace).With("service", at.service).With("path", at.path)

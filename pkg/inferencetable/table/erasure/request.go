@@ -43,6 +43,8 @@ type Request struct {
 	IsCascadeIncomplete bool
 	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
 	AllowsOpaqueBodies bool
+	// AllowsLinked accepts that linked exchanges are kept.
+	AllowsLinked bool
 	// AllowedAnonymous lists the services whose rows without a user or session ID may stay, or contains [AllServices]. It
 	// is valid only in an erasure by user, session or pseudonym.
 	AllowedAnonymous []string

@@ -45,12 +45,19 @@ type Result struct {
 }
 
 // IsComplete reports whether the erasure fully succeeded: no data is known to remain, all files were readable, and the
-// request allows any unsearchable bodies and anonymous rows. The result decides the exit status of "sidenote erase",
-// and the field "complete" in the list of erasures.
+// request allows any unsearchable bodies, linked and anonymous rows. The result decides the exit status of
+// "sidenote erase", and the field "complete" in the list of erasures.
 func (r *Result) IsComplete(request Request) bool {
-	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Redacted)+len(r.MissingKeys)+len(r.Unreadable) > 0
+	hasLeftovers := len(r.Remains)+len(r.Redacted)+len(r.MissingKeys)+len(r.Unreadable) > 0
 	hasOpaqueBodies := r.OpaqueBodies > 0 && !request.AllowsOpaqueBodies
-	return !hasLeftovers && !hasOpaqueBodies && r.AcceptsAnonymous() && !request.IsCascadeIncomplete
+	return !hasLeftovers && !hasOpaqueBodies && r.AcceptsKept(request) && r.AcceptsAnonymous() && !request.IsCascadeIncomplete
+}
+
+// AcceptsKept reports whether all kept rows, if any, are accepted. One that has the text or the user itself never is.
+func (r *Result) AcceptsKept(request Request) bool {
+	return !slices.ContainsFunc(r.Kept, func(x KeptExchange) bool {
+		return !request.AllowsLinked || x.Reason == KeptUndecodedText || x.Reason == KeptNumericUser
+	})
 }
 
 // AcceptsAnonymous reports whether all anonymous rows, if any, are accepted.
@@ -60,19 +67,20 @@ func (r *Result) AcceptsAnonymous() bool {
 
 // KeptExchange identifies an exchange that was not erased, but may have the data that the erasure was meant for.
 type KeptExchange struct {
-	Namespace     string          `json:"namespace,omitempty"`
-	Service       string          `json:"service,omitempty"`
-	Component     string          `json:"component,omitempty"`
-	CorrelationID string          `json:"correlation_id"`
-	Time          table.Timestamp `json:"time"`
-	Reason        KeptReason      `json:"reason"`
+	Namespace      string          `json:"namespace,omitempty"`
+	Service        string          `json:"service,omitempty"`
+	Component      string          `json:"component,omitempty"`
+	CorrelationID  string          `json:"correlation_id"`
+	ConversationID string          `json:"conversation_id,omitempty"`
+	Time           table.Timestamp `json:"time"`
+	Reason         KeptReason      `json:"reason"`
 }
 
 // NewKeptExchange returns the report of a row that was kept.
 func NewKeptExchange(x *table.Exchange, reason KeptReason) KeptExchange {
 	return KeptExchange{
 		Namespace: x.Namespace, Service: x.Service, Component: x.Component,
-		CorrelationID: x.CorrelationID, Time: x.Time, Reason: reason,
+		CorrelationID: x.CorrelationID, ConversationID: x.ConversationID, Time: x.Time, Reason: reason,
 	}
 }
 
@@ -81,12 +89,14 @@ type KeptReason string
 
 // Values of KeptReason.
 const (
-	KeptOuterHop  KeptReason = "an outer hop"
-	KeptInnerHop  KeptReason = "an inner hop"
-	KeptLaterTurn KeptReason = "a later turn of a history that the model server has stored"
-	KeptCandidate KeptReason = "a candidate for a hop"
-	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
-	KeptOtherUser KeptReason = "a hop or a GET that names another user"
+	KeptOuterHop     KeptReason = "an outer hop"
+	KeptInnerHop     KeptReason = "an inner hop"
+	KeptLaterTurn    KeptReason = "a later turn of a history that the model server has stored"
+	KeptCandidate    KeptReason = "a candidate for a hop"
+	KeptOtherTeam    KeptReason = "a hop or a copy in another namespace or team"
+	KeptOtherUser    KeptReason = "a hop or a GET that names another user"
+	KeptSessionTurn  KeptReason = "a later turn of the same session"
+	KeptPossibleTurn KeptReason = "a later turn of a conversation without a session ID, which strangers can share"
 	// KeptIndirect is for an exchange that is reachable only through a kept exchange, or through too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
 	// KeptUndecodedText and KeptNumericUser are for rows that would match if this release had stored them.

@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 //   - the GETs of their responses;
 //   - the inner hops of derived exchanges, and of all matches of an erasure by user or session.
 //
-// An erasure by text only reports the hops of its matches, and the later turns of stored histories.
+// It only reports the other hops of its matches, and the later turns of their conversations and stored histories.
 //
 // Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row
 // is erased before that row, so that a second run finds all that an interrupted one has left.
@@ -113,8 +113,8 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.countRedacted(ctx)
 	}
 	w.result.AddUnreadable(w.unreadable...)
-	w.result.Kept = w.listKept()
-	if w.isKeptFull {
+	w.result.Kept = append(w.listKept(), w.result.Kept...)
+	if w.isKeptFull && !request.AllowsLinked {
 		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
 	return w.result, err

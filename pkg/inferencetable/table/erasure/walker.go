@@ -40,6 +40,10 @@ type walker struct {
 	// origins queues the rows covered by an erasure within one team. Other teams' rows that derive from them, such as
 	// replays and calls of an LLM judge, are looked up later, and reported but not erased.
 	origins []*table.Exchange
+	// listsLinks is false for a filter that only sets a retention: see [isRetention].
+	listsLinks bool
+	// firstMatches has the time of the oldest match in each conversation.
+	firstMatches map[string]table.Timestamp
 	// isLarge is set if the matches fill more than one batch.
 	isLarge bool
 	// newestMatch is the time of the first match that was read, as queries return the newest first.
@@ -55,7 +59,7 @@ type walker struct {
 	// matchedTraces counts the anonymous matches in each trace that has a match, as findRelated expects. Every count is 0,
 	// because only an erasure by user or session fills the map.
 	matchedTraces map[string]int
-	// histories holds the matches of a text that a model server may have stored for later turns.
+	// histories holds the matches that a model server may have stored for later turns.
 	histories storedHistories
 	hasScores bool
 	// scoreTargets counts the rows whose scores have been erased.
@@ -77,6 +81,8 @@ func newWalker(t Table, request Request) (*walker, error) {
 		request:       request,
 		matcher:       matcher,
 		team:          table.Filter{}.Within(request.Filter, t.TeamBy),
+		listsLinks:    !isRetention(request.Filter, t.TeamBy),
+		firstMatches:  make(map[string]table.Timestamp),
 		hasScores:     true,
 		isOpen:        make(map[hop.Ref]bool),
 		matchedTurns:  make(map[string]int),
@@ -84,6 +90,14 @@ func newWalker(t Table, request Request) (*walker, error) {
 		previewed:     make(map[hop.Ref]bool),
 		kept:          make(map[hop.Ref]KeptExchange),
 	}, nil
+}
+
+// isRetention reports whether a filter names at most a namespace, a team, a service, a component and a period. Such an
+// erasure is about a place and not about a person, so the rows of other places are no leftovers.
+func isRetention(filter table.Filter, teamBy string) bool {
+	places := []string{"namespace", "service", "component", "time", table.TeamField(teamBy), table.MetadataPrefix + teamBy}
+	isOther := func(c table.Comparison) bool { return !slices.Contains(places, c.Field) }
+	return !filter.HasWords() && !filter.HasIDs() && !slices.ContainsFunc(filter.Conditions(), isOther)
 }
 
 func (w *walker) isConfined() bool {
@@ -94,8 +108,12 @@ func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
 		w.newestMatch = cmp.Or(w.newestMatch, new(matches[0].Time))
 		w.noteRelatedIDs(matches)
-		if w.request.Filter.HasWords() {
+		if w.listsLinks {
 			w.histories.addMatches(w.TeamBy, matches)
+			for _, x := range matches {
+				w.firstMatches[x.ConversationID] = x.Time // The oldest comes last.
+			}
+			delete(w.firstMatches, "")
 		}
 		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
@@ -103,8 +121,12 @@ func (w *walker) walk(ctx context.Context) error {
 	if err == nil && w.isLarge {
 		err = w.followDerivedOfAllMatches(ctx)
 	}
-	if err == nil {
+	// This reads every body at an endpoint. A user's or session's later turns match, or are counted as anonymous.
+	if err == nil && (w.request.Filter.HasWords() || !w.matcher.HasIdentity()) {
 		err = w.keepLaterTurns(ctx)
+	}
+	if err == nil {
+		err = w.keepTurnsOfConversations(ctx)
 	}
 	if err != nil {
 		return err
@@ -198,15 +220,16 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 }
 
 // followHops erases the rows that downstream services logged for the same requests, such as a model behind a gateway, if
-// the request is a user's or a copy. For another match of a text, it only reports them. It reads all links first, because
+// the request is a user's or a copy. For other rows, it only reports them. It reads all links first, because
 // a deletion could make an ambiguous link look unique.
 func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth int) error {
 	takesInnerHops := func(x *table.Exchange) bool {
 		return x.DerivedFrom != "" || (depth == 0 && w.matcher.HasIdentity())
 	}
-	if isMatchOfText := depth == 0 && w.request.Filter.HasWords(); !isMatchOfText {
-		rows = slices.DeleteFunc(slices.Clone(rows), func(x *table.Exchange) bool { return !takesInnerHops(x) })
-	}
+	rows = slices.DeleteFunc(slices.Clone(rows), func(x *table.Exchange) bool {
+		isMatchOrFetch := depth == 0 || (x.ResponseID != "" && isFetch(x))
+		return !takesInnerHops(x) && !(w.listsLinks && isMatchOrFetch)
+	})
 
 	// levels groups the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
@@ -239,10 +262,8 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 				}
 			}
 		}
-		for _, reason := range slices.Sorted(maps.Keys(kept)) {
-			if err := w.keep(ctx, kept[reason], reason); err != nil {
-				return err
-			}
+		if err := w.keepAll(ctx, kept); err != nil {
+			return err
 		}
 	}
 
@@ -311,6 +332,15 @@ func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason KeptRe
 		w.kept[hop.NewRef(x)] = NewKeptExchange(x, reason)
 	}
 	return err
+}
+
+func (w *walker) keepAll(ctx context.Context, rows map[KeptReason][]*table.Exchange) error {
+	for _, reason := range slices.Sorted(maps.Keys(rows)) {
+		if err := w.keep(ctx, rows[reason], reason); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (w *walker) listKept() []KeptExchange {
