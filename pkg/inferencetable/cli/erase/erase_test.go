@@ -227,12 +227,12 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	add("pending-")
 
 	erase := "erase --yes --max-delete=99 Müller --from " + source.URL
-	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 10 ", ": 4 bodies", "--allow-opaque-bodies")
-	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 4 bodies", lateEventsNote)
-	clitest.CheckResult(t, cli.Run(t, erase+" --where request_type=text/plain"), 0)
+	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 10 ", ": 6 bodies", "--allow-opaque-bodies")
+	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 6 bodies", lateEventsNote)
+	clitest.CheckResult(t, cli.Run(t, erase+" --where request_type=text/plain"), 1, ": 2 bodies") // They declare no charset.
 	clitest.CheckResult(t, cli.Run(t, "erase --yes --where request_type=image/png --from "+source.URL), 0, "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 iVBORw0KGgo --from "+source.URL), 0, "Erased 2 ")
-	clitest.CheckResult(t, cli.Run(t, erase), 0)
+	clitest.CheckResult(t, cli.Run(t, erase), 1, ": 2 bodies")
 	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 requests")
 }
 

@@ -187,11 +187,19 @@ func TestEraseCountsABodyInAnUnknownCharsetAsOpaque(t *testing.T) {
 		{"ibm850", "I am Wilma", "Müller", false},
 		{"ibm850", "I am Jörg", "Müller", false},
 		{"iso-8859-2", "I am Ale\xb9", "Müller", false},
+		{"iso-8859-2", "I am Ale\xb9", "Łukasz", false},
+		{"", "I am Milo\xb9, hello", "Miloš", true},
+		{"utf-8", "I am Milo\xb9, hello", "Miloš", true},
+		{"", "I am Milo\xb9, hello", "Strauss", false},
 	} {
-		for _, kind := range []string{"request", "response"} {
+		for _, kind := range []string{"request", "response", "form"} {
 			s := newShop(t, 1)
-			attributes := map[string]string{"datacontenttype": "text/plain; charset=" + test.charset, "unpaired": "true"}
-			s.model.send(kind, "1", time.Now(), test.body, attributes)
+			contentType, body := strings.TrimSuffix("text/plain; charset="+test.charset, "; charset="), test.body
+			if kind == "form" {
+				body = "--b\r\nContent-Disposition: form-data; name=a\r\nContent-Type: " + contentType + "\r\n\r\n" + body + "\r\n--b--\r\n"
+				kind, contentType = "request", "multipart/form-data; boundary=b"
+			}
+			s.model.send(kind, "1", time.Now(), body, map[string]string{"datacontenttype": contentType, "unpaired": "true"})
 			erase := "erase --yes --max-delete=9 " + test.name
 			if test.isOpaque {
 				clitest.CheckResult(t, s.run(erase), 1, ": 1 body")
@@ -200,4 +208,11 @@ func TestEraseCountsABodyInAnUnknownCharsetAsOpaque(t *testing.T) {
 			clitest.CheckResult(t, s.run(erase), 0)
 		}
 	}
+}
+
+func TestEraseReadsTheDeclaredCharsetOfAPart(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddRequest("a", "multipart/form-data; boundary=b", "--b\r\nContent-Disposition: form-data; name=a; filename=a\r\n"+
+		"Content-Type: text/plain; charset=iso-8859-2\r\n\r\nI am Milo\xb9\r\n--b--\r\n")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=9 Miloš --from "+source.URL), 0, "Erased 1 ")
 }

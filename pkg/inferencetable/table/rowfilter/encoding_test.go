@@ -41,11 +41,11 @@ func TestSearchInOtherEncodings(t *testing.T) {
 	}{
 		{name: "UTF-8", body: letter, text: "Max"},
 		{name: "Latin-1, ASCII name", body: latin1, text: "erika", wantMatch: true},
-		{name: "Latin-1", body: latin1, text: "Erika Müller", wantMatch: true},
-		{name: "Latin-1, decomposed name", body: latin1, text: "Mu\u0308ller", wantMatch: true},
-		{name: "Latin-1, other name", body: latin1, text: "Möller"},
+		{name: "Latin-1", body: latin1, text: "Erika Müller", wantMatch: true, wantOpaque: true},
+		{name: "Latin-1, decomposed name", body: latin1, text: "Mu\u0308ller", wantMatch: true, wantOpaque: true},
+		{name: "Latin-1, other name", body: latin1, text: "Möller", wantOpaque: true},
 		{name: "Latin-1, capitals", body: "Herr Gro\xdf", text: "GROSS", wantMatch: true},
-		{name: "Windows-1252", body: encode(charmap.Windows1252, "to Šimon"), text: "šimon", wantMatch: true},
+		{name: "Windows-1252", body: encode(charmap.Windows1252, "to Šimon"), text: "šimon", wantMatch: true, wantOpaque: true},
 		{name: "UTF-16LE", body: encode(little, letter), text: "Erika Müller", wantMatch: true},
 		{name: "UTF-16BE", body: encode(big, letter), text: "Erika Müller", wantMatch: true},
 		{name: "UTF-16 that is valid UTF-8", body: encode(little, "to Erika"), text: "Erika", wantMatch: true},
@@ -83,5 +83,20 @@ func TestSearchInOtherEncodings(t *testing.T) {
 				t.Errorf("got %d opaque bodies and error %v, want %d", got, err, want)
 			}
 		})
+	}
+}
+
+// The row has no search_text, which would hold the decoded part.
+func TestPartWithTheNameInItsCharsetIsOpaque(t *testing.T) {
+	rows := rowset.Rows{{RequestType: "multipart/form-data; boundary=b"}}
+	rows[0].SetRequestBody([]byte("--b\r\nContent-Type: text/plain; charset=iso-8859-2\r\n\r\nI am Milo\xb9\r\n--b--\r\n"))
+	for name, want := range map[string]int{"Miloš": 1, "Aleš": 0} {
+		matcher, err := Compile(table.Filter{Text: name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := matcher.CountOpaqueBodies(t.Context(), rows, rowset.AllRows(rows)); got != want || err != nil {
+			t.Errorf("%s: got %d opaque bodies and error %v, want %d", name, got, err, want)
+		}
 	}
 }

@@ -90,11 +90,8 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 		return 0, err
 	}
 
-	isReadable := func(text string) bool {
-		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
-	}
 	// isPlain reports whether a binary tensor's string is fully searchable. Searches do not decode base64 in tensors.
-	isPlain := func(text string) bool { return isReadable(text) && !search.HasBlob(text) }
+	isPlain := func(text string) bool { return !search.IsOpaque(text) && !search.HasBlob(text) }
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)
 	if err != nil {
@@ -109,16 +106,18 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 		return 0, err
 	}
 	for _, column := range bodyColumns {
-		undecodable, err := findUnknownCharsets(ctx, set, column, rows)
+		isRequest := strings.HasPrefix(column.Name, "request")
+		undecodable, err := matchWithType(ctx, set, column, rows, func(contentType, body string) bool {
+			return m.search.mayHideInBody(contentType, body) && !search.HasOnlyTextTensors([]byte(body), isRequest, isPlain)
+		})
 		if err != nil {
 			return 0, err
 		}
 		count += len(undecodable)
 
-		isRequest := strings.HasPrefix(column.Name, "request")
 		for isLLM, rows := range map[bool]rowset.Selection{true: llmRows, false: rows.Without(llmRows)} {
 			isOpaque := func(v table.Value) bool {
-				isBinary := !isReadable(v.Text) && !search.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
+				isBinary := search.IsOpaque(v.Text) && !search.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
 				return isBinary || search.HasTokenIDs(v.Text, isLLM)
 			}
 			opaque, err := set.Match(ctx, column, rows.Without(undecodable), isOpaque)

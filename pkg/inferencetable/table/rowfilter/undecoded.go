@@ -10,6 +10,7 @@ import (
 	"mime"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
@@ -65,21 +66,28 @@ func (m *Matcher) FindUndecoded(
 	return set.Read(ctx, slices.Compact(found), table.ShortColumns)
 }
 
-// findUnknownCharsets returns the rows whose body in a column is in a declared charset that nothing here decodes.
-func findUnknownCharsets(
+// matchWithType returns the rows for whose content type and body in a binary column isMatch is true. The type is empty
+// unless groupByEncoding returns it.
+func matchWithType(
 	ctx context.Context, set rowset.RowSet, column *table.Column, rows rowset.Selection,
+	isMatch func(contentType, body string) bool,
 ) (rowset.Selection, error) {
-	side := strings.TrimSuffix(column.Name, "_binary")
+	side, isBinary := strings.CutSuffix(column.Name, "_binary")
+	if !isBinary {
+		return nil, nil
+	}
 	byType, err := groupByEncoding(ctx, set, table.MustColumn(side+"_type"), rows)
 	if err != nil {
 		return nil, err
 	}
-	delete(byType, formType)
+	for _, declared := range byType {
+		rows = rows.Without(declared)
+	}
+	byType[""] = rows
 
 	var found rowset.Selection
 	for contentType, candidates := range byType {
-		isUnknown := func(v table.Value) bool { return hasUnknownCharset(contentType, v.Text) }
-		matched, err := set.Match(ctx, column, candidates, isUnknown)
+		matched, err := set.Match(ctx, column, candidates, func(v table.Value) bool { return isMatch(contentType, v.Text) })
 		if err != nil {
 			return nil, err
 		}
@@ -89,14 +97,33 @@ func findUnknownCharsets(
 	return found, nil
 }
 
-// hasUnknownCharset reports whether body is not UTF-8, and its content type declares a charset that [bodyparse.Decode]
-// lacks.
-func hasUnknownCharset(contentType, body string) bool {
+// mayHideInBody is mayHideIn for a body, which can be a form whose parts each declare a charset.
+func (s *Search) mayHideInBody(contentType, body string) bool {
+	if contentType != formType || bodyparse.Sniff("", jsonview.Bytes(body)) != bodyparse.Multipart {
+		return s.mayHideIn(contentType, body)
+	}
+	for part := range bodyparse.FormParts(body) {
+		if s.mayHideIn("", part.Header.In(body)) || s.mayHideIn(part.ContentType, part.Content.In(body)) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHideIn reports whether a text that does not match can have the terms in a charset that the search has not read. An
+// undeclared charset is taken to agree with ASCII, but a declared one that is unknown can be EBCDIC.
+func (s *Search) mayHideIn(contentType, text string) bool {
+	if text == "" || search.IsUnicode(text) {
+		return false
+	}
+	if decoded, isDecoded := bodyparse.Decode(contentType, jsonview.Bytes(text)); isDecoded {
+		return s.occursInDecoded(payload.Body{Data: decoded})
+	}
 	_, parameters, _ := mime.ParseMediaType(contentType)
-	name := parameters["charset"]
-	charset, err := htmlindex.Get(name)
-	isUnknown := name != "" && (err != nil || charset == encoding.Replacement)
-	return isUnknown && !bodyparse.IsUTF8(jsonview.Bytes(body)) && bodyparse.MarkedCharset(body) == nil
+	charset, err := htmlindex.Get(parameters["charset"])
+	isUnknown := parameters["charset"] != "" && (err != nil || charset == encoding.Replacement)
+	isBeyondASCII := func(term *search.Term) bool { return len(term.String()) > utf8.RuneCountInString(term.String()) }
+	return isUnknown || slices.ContainsFunc(s.Terms, isBeyondASCII)
 }
 
 // groupByEncoding returns the rows of each content type that names a form, or a charset other than UTF-8.

@@ -25,12 +25,15 @@ func (t *Term) occursInDecoded(value string) bool {
 	return needsDecoding && t.phrase.occursIn(decode(bodyparse.FallbackCharset, value))
 }
 
-// CannotRead reports whether a body could contain the term in a form that a search does not find: the body is binary,
-// or contains binary data in base64.
-func (t *Term) CannotRead(body string) bool {
+// IsOpaque reports whether a body is binary, or contains binary data in base64, so that a search can miss a text in it.
+func IsOpaque(body string) bool {
 	text, isText := readText(body)
-	mayBeOtherEncoding := !t.isLatin && detectUTF16(body) == nil && !utf8.ValidString(body)
-	return !isText || mayBeOtherEncoding || hasBinaryBlob(text)
+	return !isText || hasBinaryBlob(text)
+}
+
+// IsUnicode reports whether a text is in UTF-8 or UTF-16, which a search reads whatever its content type declares.
+func IsUnicode(text string) bool {
+	return bodyparse.IsUTF8(jsonview.Bytes(text)) || detectUTF16(text) != nil
 }
 
 // readText converts a text body to UTF-8. isText is false for binary data, including a PDF that is all ASCII.
