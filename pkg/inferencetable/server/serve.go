@@ -66,6 +66,8 @@ type Listeners struct {
 	// TeamUI optionally serves the web UI for teams. It accepts only clients in TeamProxy, and UIGuard's host names.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
+	// TeamUserHeader optionally is the header in which TeamProxy names the user, for the record of reads.
+	TeamUserHeader string
 	// TeamURL is the URL under which users reach TeamUI. Its host is accepted too. It may be zero.
 	TeamURL url.URL
 	// PlainGroups means that the proxy sends the user's group names without encoding them. TeamsByGroup lists the teams

@@ -18,8 +18,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"net/http"
+	"net/netip"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -35,6 +37,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/exchangeevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/modelmetrics"
@@ -110,8 +113,10 @@ type Options struct {
 	Sink sink.Sink
 	// ExchangeEvents also sends an event for each new row. It requires a Sink.
 	ExchangeEvents bool
-	Now            func() time.Time
-	Logger         *zap.Logger
+	// ReadLog receives the record of reads, as lines of JSON.
+	ReadLog io.Writer
+	Now     func() time.Time
+	Logger  *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
@@ -127,6 +132,7 @@ type Server struct {
 	options Options
 	budget  *membudget.Budget
 	feed    api.Feed
+	reads   *readlog.Log
 	replays *replaycache.Cache
 	models  *modelmetrics.Collector
 	// erasures counts the erasures that have ended.
@@ -144,7 +150,7 @@ func Open(options Options, openDatabase func(DatabaseOptions) (Database, error))
 	if options.Now == nil {
 		options.Now = time.Now
 	}
-	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
+	s := &Server{Metrics: prometheus.NewRegistry(), options: options, reads: readlog.New(cmp.Or(options.ReadLog, io.Discard))}
 	s.droppedConns = newDroppedConns(s.Metrics)
 	s.budget = membudget.New(budgetBytes(), s.Metrics)
 	s.models = modelmetrics.NewCollector(options.TeamBy, options.Now)
@@ -314,7 +320,7 @@ func (s *Server) metricsHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	apiServer := api.NewServer(s.Database, s.replays, s.options.Logger)
+	apiServer := api.NewServer(readlog.Table{Erasable: s.Database}, s.replays, s.options.Logger)
 	apiServer.Feed, apiServer.Budget, apiServer.Prices = &s.feed, s.budget, s.options.Prices
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle(api.InternalPrefix+"/", apiServer)
@@ -325,7 +331,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		_ = json.NewEncoder(w).Encode(s.Ingest.Arrivals())
 	})
 	mux.Handle("/", web.New(web.Options{
-		Store:         s.Database,
+		Store:         readlog.Table{Erasable: s.Database, SkipsShortRows: true},
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
 		Drift:         s.Drift.Checks,
@@ -337,7 +343,8 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Now:           s.options.Now,
 		Logger:        s.options.Logger,
 	}))
-	return guard.Wrap(mux)
+	// No header names the reader here, because a port forward has the same address as a proxy in the pod.
+	return guard.Wrap(s.reads.Wrap(mux, netip.Prefix{}, ""))
 }
 
 // explainFullVolume says what to do about a full volume. It returns "" if the volume has room.
@@ -350,7 +357,7 @@ func (s *Server) explainFullVolume() string {
 
 // teamUIHandler serves the read-only web UI for teams, to an authenticating proxy.
 func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
-	return web.NewForTeams(s.Database, web.TeamOptions{
+	ui := web.NewForTeams(readlog.Table{Erasable: s.Database, SkipsShortRows: true}, web.TeamOptions{
 		TeamBy:       s.options.TeamBy,
 		Prices:       s.options.Prices,
 		Drift:        s.Drift.Checks,
@@ -365,4 +372,5 @@ func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 		Now:     s.options.Now,
 		Logger:  s.options.Logger,
 	})
+	return s.reads.Wrap(ui, listeners.TeamProxy, listeners.TeamUserHeader)
 }

@@ -24,7 +24,7 @@ func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
 	if o.teamUIAddress == "" {
 		return nil
 	}
-	listeners.PlainGroups = o.plainGroups
+	listeners.PlainGroups, listeners.TeamUserHeader = o.plainGroups, o.userHeader
 	if listeners.TeamProxy, err = parseTeamProxy(o.teamProxy); err != nil {
 		return err
 	}

@@ -76,6 +76,7 @@ type tableOptions struct {
 	requiresToken bool
 	teamUIAddress string
 	teamProxy     string
+	userHeader    string
 	teamUIURL     string
 	teamGroups    []string
 	plainGroups   bool
@@ -158,6 +159,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
 	}
+	o.server.ReadLog = os.Stderr
 	if len(o.configuredFlags) > 0 {
 		o.server.Logger.Info("read settings", zap.String("dir", o.configDir), zap.Strings("flags", o.configuredFlags))
 	}

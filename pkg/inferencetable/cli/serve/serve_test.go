@@ -55,13 +55,16 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--routes=a --issuer=b --sender=c":     "none of the others",
 		"--issuer= --sender=someone":           "both must have a value",
 		"--team-ui-address=127.0.0.1:0 --team-proxy=my-proxy": "invalid --team-proxy",
-		"--team-group=a=b":                        "require --team-ui-address",
-		teamUI + "--team-group=risk":              "invalid --team-group",
-		teamUI + "--team-group=risk=":             "invalid --team-group",
-		teamUI + "--team-group=*=risk":            "grants nothing",
-		teamUI + "--team-ui-url=/sidenote":        "invalid --team-ui-url",
-		teamUI + "--team-ui-url=https://a/b/../c": "invalid --team-ui-url",
-		teamUI + "--team-ui-url=https://a/{b}":    "invalid --team-ui-url",
+		"--team-group=a=b":                          "require --team-ui-address",
+		"--team-user-header=X-User":                 "require --team-ui-address",
+		teamUI + "--team-user-header=X-User:":       "invalid --team-user-header",
+		teamUI + "--team-user-header=authorization": "invalid --team-user-header",
+		teamUI + "--team-group=risk":                "invalid --team-group",
+		teamUI + "--team-group=risk=":               "invalid --team-group",
+		teamUI + "--team-group=*=risk":              "grants nothing",
+		teamUI + "--team-ui-url=/sidenote":          "invalid --team-ui-url",
+		teamUI + "--team-ui-url=https://a/b/../c":   "invalid --team-ui-url",
+		teamUI + "--team-ui-url=https://a/{b}":      "invalid --team-ui-url",
 	} {
 		dir := filepath.Join(t.TempDir(), "my-table")
 		got := cli.Run(t, "table --listen=127.0.0.1:0 --ui-address=127.0.0.1:0 --dir="+dir+" "+args)

@@ -42,8 +42,10 @@ func (o *tableOptions) validate() error {
 		return fmt.Errorf("invalid --shard %d: must be from 0 to %d, or set --tables", storage.Shard, storage.Servers-1)
 	case o.trinoURL != "" && o.catalogURL == "":
 		return errors.New("--trino requires --catalog")
-	case o.teamUIAddress == "" && (o.teamUIURL != "" || len(o.teamGroups) > 0):
-		return errors.New("--team-ui-url and --team-group require --team-ui-address")
+	case o.teamUIAddress == "" && (o.teamUIURL != "" || len(o.teamGroups) > 0 || o.userHeader != ""):
+		return errors.New("--team-ui-url, --team-group and --team-user-header require --team-ui-address")
+	case invalidUserHeader.MatchString(o.userHeader):
+		return errors.New("invalid --team-user-header: must name a header without credentials, such as X-Forwarded-Email")
 	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
 		return errors.New("--otlp-content requires --otlp")
 	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0) && !o.endsAuthentication():
@@ -93,6 +95,9 @@ func parseTeamProxy(value string) (netip.Prefix, error) {
 	}
 	return prefix, nil
 }
+
+// invalidUserHeader matches what is no header name, or would put credentials into the log.
+var invalidUserHeader = regexp.MustCompile(`(?i)[^\w.-]|(authorization|cookie|token)$`)
 
 // teamURLPattern allows only paths that are clean and need no escaping.
 var teamURLPattern = regexp.MustCompile(`^https?://[^/?#@]+(/[\w~-][\w.~-]*)*/?$`)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
@@ -91,6 +92,7 @@ func (s *Server) register(prefix string, routes []route) {
 		s.mux.HandleFunc(route.method+" "+prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
 			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
 			if err == nil {
+				readlog.Describe(r, params.filter)
 				err = route.handle(w, r, params)
 			}
 			if err != nil {
@@ -196,6 +198,7 @@ func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
 		if err != nil {
 			return err
 		}
+		readlog.Describe(r, params.filter)
 		return handle(w, r, params)
 	}
 }

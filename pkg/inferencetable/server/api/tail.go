@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
@@ -91,6 +92,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		if !matcher.Matches(x) {
 			return true
 		}
+		readlog.Add(r.Context(), x)
 		return send(w, newRecord(newTailHit(x, search, query.Projection), nil))
 	}
 	heartbeat := time.NewTicker(heartbeatInterval)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
@@ -167,6 +168,11 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)
 
+	// The queries have also read rows of the next page.
+	readlog.Reset(r.Context())
+	for _, row := range view.Rows {
+		readlog.Add(r.Context(), row.Latest)
+	}
 	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
 }

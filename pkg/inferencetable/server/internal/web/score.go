@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -173,6 +174,7 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 	if x, err = r.selectExchange(query); err != nil {
 		return nil, err
 	}
+	readlog.Add(r.Context(), x) // The form has the stored note.
 	view := newThumbsView(x, r.filter)
 	view.Rows = readRowScores(r, x)
 	view.Status = "Saved"

@@ -34,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
@@ -121,12 +122,12 @@ func newServer(options Options) *Server {
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
 	s.handleRoute("GET "+modelsPath, route{handler: s.handleModels, renderInvalid: s.renderModelsError})
-	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
+	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError, isLive: true})
 	s.handle("GET /total", s.handleTotal)
 	s.handle("GET /download/{format}", s.handleListDownload)
 	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
 	s.handleRoute("GET /range", route{handler: handleRangeCheck, renderInvalid: renderRangeError})
-	s.handle("GET /charts", s.handleCharts)
+	s.handleRoute("GET /charts", route{handler: s.handleCharts, isLive: true})
 
 	s.handle("GET /exchange/{key}", s.handleExchange)
 	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
@@ -221,6 +222,8 @@ type route struct {
 	handler func(http.ResponseWriter, *request) error
 	// hasOwnFields skips the check that the filter's fields exist in the table, for pages that filter other data.
 	hasOwnFields bool
+	// isLive means that the browser polls the route.
+	isLive bool
 	// account optionally replaces the user's account in the memory budget.
 	account string
 	// renderInvalid optionally replaces the error page for table.ErrInvalid.
@@ -254,6 +257,10 @@ func (s *Server) handleRoute(pattern string, route route) {
 		var filterErr error
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
+		readlog.Describe(r, page.filter.Filter)
+		if route.isLive {
+			readlog.MarkLive(r.Context(), r.Header.Get("HX-Request") != "")
+		}
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
 		}
