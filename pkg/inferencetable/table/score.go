@@ -48,6 +48,10 @@ const (
 	ScoreIDEventPrefix = "#"
 )
 
+// The web UI stores a thumb as the score ThumbName, with the ID [ScoreIDFromUI]. Scores are only ever replaced, so a
+// thumb that is taken back becomes a version with the label ThumbWithdrawn.
+const ThumbName, ThumbWithdrawn = "helpful", "withdrawn"
+
 var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
 // Score says how good one exchange was. It follows the event gen_ai.evaluation.result of OpenTelemetry's semantic
@@ -120,6 +124,19 @@ func (s Score) CheckTime(now time.Time) error {
 // lengths, because redaction can make a label or an explanation longer.
 func (s *Score) IsComplete() bool {
 	return s.Name != "" && (s.Value != nil || s.Label != "")
+}
+
+// IsWithdrawn reports whether the score is a thumb that was taken back. That is no rating, but can have a note.
+func (s Score) IsWithdrawn() bool {
+	return s.Label == ThumbWithdrawn && s.Name == ThumbName && s.ID == ScoreIDFromUI && s.Value == nil
+}
+
+// Ratings returns the scores that are not withdrawn.
+func Ratings(scores []Score) []Score {
+	if !slices.ContainsFunc(scores, Score.IsWithdrawn) {
+		return scores
+	}
+	return slices.DeleteFunc(slices.Clone(scores), Score.IsWithdrawn)
 }
 
 func isScoreText(text string) bool {

@@ -63,10 +63,10 @@ func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, 
 }
 
 // VisitScores calls visit with the mean value and the newest label for each score name, and then with the list of
-// names. scores must come from scoring.Current.
+// names. scores must come from scoring.Current. It skips those that are withdrawn.
 func VisitScores(scores []Score, visit func(Value)) {
 	var names []string
-	for len(scores) > 0 {
+	for scores = Ratings(scores); len(scores) > 0; {
 		name := scores[0].Name
 		names = append(names, name)
 		var total, count float64

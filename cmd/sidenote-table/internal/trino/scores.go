@@ -33,9 +33,13 @@ const currentScores = `map_values(transform_values(
 		v -> ROW(ROW(v.name, v.id), v))),
 	(id, same) -> array_max(same)))`
 
+// isWithdrawn is [table.Score.IsWithdrawn] in SQL.
+const isWithdrawn = "s.label = '" + table.ThumbWithdrawn + "' AND s.name = '" + table.ThumbName +
+	"' AND s.id = '" + table.ScoreIDFromUI + "' AND NOT is_finite(s.number)"
+
 // scoreFields is [table.VisitScores] in SQL. It maps each name to the mean of the numbers and the newest label.
 const scoreFields = `transform_values(
-	multimap_from_entries(transform(?, s -> ROW(s.name, s))),
+	multimap_from_entries(transform(filter(?, s -> NOT (` + isWithdrawn + `)), s -> ROW(s.name, s))),
 	(name, same) -> CAST(ROW(
 		round(reduce(filter(same, s -> is_finite(s.number)), 0e0, (total, s) -> total + s.number, total -> total)
 			/ nullif(cardinality(filter(same, s -> is_finite(s.number))), 0)),

@@ -166,7 +166,7 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 			return nil, reason
 		}
 	}
-	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: x.Scores, isRedacted: x.Redacted}
+	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: table.Ratings(x.Scores), isRedacted: x.Redacted}
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	if reason = checkBody(request, x.RequestOmitted); reason != "" {
 		return d, reason

@@ -40,7 +40,7 @@ func (s scoreRanges) add(x *table.Exchange) {
 	if len(x.Scores) == 0 {
 		return
 	}
-	for name, value := range scoring.Values(slices.DeleteFunc(slices.Clone(x.Scores), isWithdrawn)) {
+	for name, value := range scoring.Values(x.Scores) {
 		values := []string{value}
 		if known, isKnown := s[name]; isKnown {
 			values = append(values, known[:]...)

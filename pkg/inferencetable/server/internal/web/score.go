@@ -18,11 +18,7 @@ import (
 )
 
 // A thumbs-up or thumbs-down is stored as this score. The UI has no logins, so all users share one per exchange.
-const thumbName, thumbID = "helpful", table.ScoreIDFromUI
-
-// thumbWithdrawn is the label of a thumb that was taken back. Scores are only ever replaced, so this is a version
-// without a value, which no mean counts.
-const thumbWithdrawn = "withdrawn"
+const thumbName, thumbID = table.ThumbName, table.ScoreIDFromUI
 
 // thumbLabels explain 0 and 1 in the filter menu of the score thumbName.
 var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
@@ -48,7 +44,7 @@ type scoresView struct {
 type thumbsView struct {
 	Key table.Key
 	URL string
-	// Value is 1 for up, 0 for down, thumbWithdrawn, or empty if there is no thumb yet.
+	// Value is 1 for up, 0 for down, table.ThumbWithdrawn, or empty if there is no thumb yet.
 	Value, Note string
 	// StoredNote is the note in the table. The form sends it back, which shows whether the user has edited Note.
 	StoredNote string
@@ -73,7 +69,7 @@ func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEd
 	}
 	for _, score := range x.Scores {
 		switch {
-		case view.Thumbs != nil && isThumb(score), isWithdrawn(score) && score.Explanation == "":
+		case view.Thumbs != nil && isThumb(score), score.IsWithdrawn() && score.Explanation == "":
 		case len(view.Scores) < limits.scores:
 			score.Explanation = strutil.Truncate(score.Explanation, limits.explanationBytes)
 			view.Scores = append(view.Scores, score)
@@ -87,7 +83,7 @@ func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEd
 func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
 	view := &thumbsView{Key: x.Key(), URL: filter.url(exchangePath(x.Key()) + "/thumb")}
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
-		view.Value, view.Note = thumbWithdrawn, x.Scores[i].Explanation
+		view.Value, view.Note = table.ThumbWithdrawn, x.Scores[i].Explanation
 		if value := x.Scores[i].Value; value != nil {
 			view.Value = table.FormatScoreValue(*value)
 		}
@@ -112,11 +108,7 @@ func mergeNote(form url.Values, stored string) (note string, isConflict bool) {
 
 func isThumb(score table.Score) bool {
 	isBinary := score.Value != nil && (*score.Value == 0 || *score.Value == 1)
-	return isWithdrawn(score) || (score.Name == thumbName && score.ID == thumbID && isBinary)
-}
-
-func isWithdrawn(score table.Score) bool {
-	return score.Name == thumbName && score.ID == thumbID && score.Value == nil && score.Label == thumbWithdrawn
+	return score.IsWithdrawn() || (score.Name == thumbName && score.ID == thumbID && isBinary)
 }
 
 // handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which thumbs.js shows.
@@ -152,10 +144,10 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 		score.Value = new(0.0)
 	case "1":
 		score.Value = new(1.0)
-	case thumbWithdrawn:
-		score.Label = thumbWithdrawn
+	case table.ThumbWithdrawn:
+		score.Label = table.ThumbWithdrawn
 	default:
-		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, 0 for a thumb down, or %s", thumbWithdrawn)
+		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, 0 for a thumb down, or withdrawn")
 	}
 	where := x.ScoreWhere()
 	if team := x.Metadata[s.teamBy]; team != "" {
