@@ -27,8 +27,7 @@ type Filter struct {
 	// Exclusions each leave out some exchanges. An erasure does not accept them.
 	Exclusions []Exclusion
 	// Text is a phrase of up to 1000 characters that occurs in any string or body of the exchange. Case, JSON
-	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
-	// Latin-1.
+	// escapes, and line breaks or punctuation between its words are ignored. A body can be in UTF-8, UTF-16 or Latin-1.
 	Text string
 	// Search contains up to 32 words and "quoted phrases". Each must occur as Text does, in any order and in any column.
 	// An erasure does not accept it.

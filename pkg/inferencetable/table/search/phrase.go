@@ -32,7 +32,7 @@ const (
 //
 //   - Letters can have any case, which includes SS for ß and the reverse.
 //   - The whole phrase can be in Unicode's composed or decomposed form.
-//   - The words are separated by a gap of anything but letters, such as a line break or Markdown.
+//   - The words are separated by a gap of anything but letters and digits, such as a line break or Markdown.
 //   - Each character can be escaped as in JSON, or twice, as in the arguments of a tool call.
 //
 // A prefilter skips to the places where the phrase can begin, and an automaton decides there.
@@ -239,7 +239,7 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 	} else if wordStates = a.charStates[r]; wordStates != nil {
 		shift = uint(max(len(expansions()[r]), 1))
 	}
-	fitsGap := len(active) > 0 && !unicode.IsLetter(r)
+	fitsGap := len(active) > 0 && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 	if wordStates == nil && !fitsGap {
 		return false
 	}

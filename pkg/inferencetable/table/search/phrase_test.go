@@ -69,7 +69,11 @@ func TestPhrase(t *testing.T) {
 		{"longest gap", "a b", "a" + strings.Repeat("-", 15) + "b", true},
 		{"gap too long", "a b", "a" + strings.Repeat("-", 16) + "b", false},
 		{"deep indentation", "{ return", `{\n` + strings.Repeat(`\t `, 100) + "return", true},
-		{"word that fits into a gap", "a 1 b", "a 1" + strings.Repeat("1", 12) + "--------b", true},
+		{"word that fits into a gap", "a + b", "a +" + strings.Repeat("+", 12) + "--------b", true},
+		{"longer number", "order 57", "Order 1057", false},
+		{"number in between", "order shipped", "Order 1057 shipped", false},
+		{"escaped digit in between", "order 57", `Order \u003157`, false},
+		{"number after punctuation", "order 57", `Order\u0020#57`, true},
 		{"only white space", "\t", `a\tb`, true},
 
 		{"escaped quote", `say "hi"`, `"say \"hi\""`, true},
@@ -225,7 +229,8 @@ func naiveOccurs(wanted, text string) bool {
 				case gapLength > 0 && unicode.IsSpace(r.char):
 					return matches(r.next, index, gapLength)
 				default:
-					return !unicode.IsLetter(r.char) && gapLength < 15 && matches(r.next, index, gapLength+1)
+					isSeparator := !unicode.IsLetter(r.char) && !unicode.IsDigit(r.char)
+					return isSeparator && gapLength < 15 && matches(r.next, index, gapLength+1)
 				}
 			})
 		}
