@@ -94,8 +94,6 @@ type chatWriter struct {
 	nullOffsets []int64
 	// omittedChoices counts the alternative answers that were skipped in exchanges that were otherwise exported.
 	omittedChoices int
-	// redactedLines counts the lines with a redaction placeholder.
-	redactedLines int
 }
 
 // dialogue is a request with its answers.
@@ -261,7 +259,7 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 		w.weightOffsets.Add(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
 	}
 	if d.isRedacted && table.HasPlaceholder(text) {
-		w.redactedLines++
+		w.summary.Placeholders++
 	}
 	w.hasTools = w.hasTools || len(d.tools) > 0
 	if !w.hasTools {
@@ -282,10 +280,7 @@ func (w *chatWriter) finish() error {
 		const note = "Choices that were left out because they are unusable or equal another: %d"
 		w.summary.Notes = append(w.summary.Notes, fmt.Sprintf(note, w.omittedChoices))
 	}
-	if w.redactedLines > 0 {
-		note := "A placeholder where a value was redacted: " + strutil.Count(w.redactedLines, "chat")
-		w.summary.Notes = append(w.summary.Notes, note)
-	}
+	w.summary.notePlaceholders("chat")
 	if !w.hasTools {
 		return nil
 	}

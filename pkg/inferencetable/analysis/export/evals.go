@@ -108,9 +108,13 @@ func (e *Exporter) WriteEvals(ctx context.Context, out io.Writer) (*Summary, err
 		if _, err := io.WriteString(out, safeLine+"\n"); err != nil {
 			return nil, fmt.Errorf("write test case: %w", err)
 		}
+		if x.Redacted && table.HasPlaceholder(line) {
+			summary.Placeholders++
+		}
 		summary.Records++
 		summary.Exchanges++
 	}
+	summary.notePlaceholders("test case")
 	if changedCases > 0 {
 		const note = "In %s, a space was put before file:// or $ref, so that promptfoo does not load what it names"
 		summary.Notes = append(summary.Notes, fmt.Sprintf(note, strutil.Count(changedCases, "test case")))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Exporter exports the exchanges that match a filter. It has one method for each format.
@@ -57,6 +58,8 @@ type Summary struct {
 	Skipped map[string]int
 	// Notes are sentences about the output that the user should read. They can contain the names of features.
 	Notes []string
+	// Placeholders counts the records that have a placeholder or NULL where a value was redacted. Notes says so too.
+	Placeholders int
 	// Labels says how many ground truth labels matched a row. It is nil for an export without labels.
 	Labels *LabelSummary
 	// Unreadable lists the files of the table that could not be read, each once.
@@ -68,6 +71,12 @@ func (s *Summary) skip(reason string, exchanges int) {
 		s.Skipped = make(map[string]int)
 	}
 	s.Skipped[reason] += exchanges
+}
+
+func (s *Summary) notePlaceholders(recordNoun string) {
+	if s.Placeholders > 0 {
+		s.Notes = append(s.Notes, "A placeholder where a value was redacted: "+strutil.Count(s.Placeholders, recordNoun))
+	}
 }
 
 func (e *Exporter) selectExchanges(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {

@@ -164,6 +164,9 @@ func (e *Exporter) visitList(ctx context.Context, columns []listColumn, visit fu
 		for i, column := range columns {
 			cells[i] = column.value(row)
 		}
+		if x.Redacted && slices.ContainsFunc(cells, func(cell any) bool { return table.HasPlaceholder(formatCell(cell)) }) {
+			summary.Placeholders++
+		}
 		if err := visit(cells); err != nil {
 			return nil, err
 		}
@@ -173,6 +176,7 @@ func (e *Exporter) visitList(ctx context.Context, columns []listColumn, visit fu
 		summary.Records++
 		summary.Exchanges++
 	}
+	summary.notePlaceholders("row")
 	return summary, nil
 }
 

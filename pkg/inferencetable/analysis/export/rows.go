@@ -136,9 +136,13 @@ func (r *rowExport) add(x *table.Exchange) error {
 		cells:           r.batch.cells[:0],
 	}
 	for row := range read.Count {
+		start := len(r.batch.cells)
 		r.batch.cells = append(r.batch.cells, read.Features.Row(row)...)
 		r.batch.cells = append(r.batch.cells, read.Outputs.Row(row)...)
 		r.batch.cells = append(r.batch.cells, scores.Row(row)...)
+		if slices.ContainsFunc(r.batch.cells[start:], func(cell rows.Cell) bool { return cell.IsRedacted }) {
+			r.summary.Placeholders++
+		}
 	}
 	if err := r.spill.write(&r.batch); err != nil {
 		return fmt.Errorf("write a temporary file: %w", err)

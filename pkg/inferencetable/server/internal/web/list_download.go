@@ -113,6 +113,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		name += "-" + strconv.Itoa(rows)
 	}
 	setAttachment(w, "application/octet-stream", name+chosen.Extension)
+	w.Header().Set("Sidenote-Placeholders", strconv.Itoa(summary.Placeholders)) // app.js shows it.
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	_, _ = io.Copy(w, io.NewSectionReader(file, 0, size))
 	return nil

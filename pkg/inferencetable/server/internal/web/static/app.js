@@ -317,7 +317,8 @@ function setUpDownloads(status) {
       const href = URL.createObjectURL(await response.blob());
       Object.assign(document.createElement("a"), { href, download: name }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
-      report("");
+      const count = Number(response.headers.get("Sidenote-Placeholders"));
+      report(count ? `Rows of ${name} with a placeholder where a value was redacted: ${count}` : "");
     } catch (error) {
       report(error instanceof ResponseError ? error.message : `Nothing was downloaded: ${describeError(error)}`, true);
     }
