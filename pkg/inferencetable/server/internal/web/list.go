@@ -73,7 +73,7 @@ type listView struct {
 	ToggleURL        string
 	IsLive, IsPaused bool
 	PollIntervalMS   int64
-	// AsOf is the key of the latest exchange on the page, and NewExchanges counts the newer exchanges not shown.
+	// AsOf is the key of the latest exchange that the list may have, and NewExchanges counts the newer exchanges not shown.
 	AsOf         string
 	NewExchanges int
 	// Losses links to the missing events of the time range. It is hidden if its label is empty.
@@ -112,19 +112,22 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 
 	start := s.now()
+	asOf, err := listAsOf(r)
+	if err != nil {
+		return err
+	}
 	var (
-		query         table.ConversationQuery
-		page          table.ConversationPage
-		sortedNextURL string
-		err           error
+		query      table.ConversationQuery
+		page       table.ConversationPage
+		sortedNext string
 	)
 	hits := make(listHits)
 	switch {
 	case r.filter.sort == costSort:
 		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
-		page, err = hits.readPage(s.searchMostExpensive(r.Context(), r, columns), math.MaxInt)
+		page, err = hits.readPage(s.searchMostExpensive(r.Context(), r.endingAt(asOf), columns), math.MaxInt)
 	case r.filter.isSorted():
-		page, sortedNextURL, err = querySortedList(r, hits)
+		page, sortedNext, err = querySortedList(r.endingAt(asOf), hits)
 	default:
 		if query, err = parseListQuery(r); err == nil {
 			page, err = queryList(r, query, hits)
@@ -151,9 +154,15 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		}
 	}
 	view.Form = newListForm(r, page.Conversations)
+	view.AsOf = cmp.Or(formatKey(asOf), view.AsOf)
 	view.Download = newDownloadMenu(r)
+	if !view.IsLive { // The links of a live list outlast its rows, so app.js adds the key.
+		view.Download = newDownloadMenu(r, table.SinceParameter, r.filter.fixedSince(), asOfParameter, view.AsOf)
+	}
 	view.HasPrices = s.prices != nil
-	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
+	if next := cmp.Or(sortedNext, formatKey(page.Next)); next != "" {
+		view.OlderURL = r.filter.url("/", beforeParameter, next, asOfParameter, cmp.Or(formatKey(page.AsOf), view.AsOf))
+	}
 	if len(page.Conversations) == 0 {
 		view.EmptyMessage = explainEmptyList(r)
 	}
@@ -328,9 +337,6 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	if view.IsLive {
 		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
 		view.TotalURL = filter.url("/total", liveParameter, "true")
-	}
-	if page.Next != nil {
-		view.OlderURL = filter.url("/", beforeParameter, formatKey(page.Next), asOfParameter, formatKey(page.AsOf))
 	}
 	if len(page.Conversations) > 0 {
 		view.AsOf = page.Conversations[0].Latest.Key().String()

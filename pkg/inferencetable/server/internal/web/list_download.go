@@ -57,14 +57,12 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("format %w", table.ErrNotFound)
 	}
 	chosen := downloadFormats[i]
-	// A live list omits new rows while the user reads it, and so does its download.
+	// A list omits the rows that arrive while the user reads it, and so does its download.
 	asOf, err := r.keyParameter(asOfParameter)
 	if err != nil {
 		return err
 	}
-	if asOf != nil && r.filter.Until.IsZero() {
-		r.filter.Until = (asOf.Time + 1).Time()
-	}
+	r = r.endingAt(asOf)
 	ctx, cancel := context.WithTimeout(r.Context(), downloadTimeout)
 	defer cancel()
 	if err := membudget.Reserve(ctx, downloadMemory); err != nil {
@@ -196,10 +194,11 @@ type downloadOption struct {
 	URL string
 }
 
-func newDownloadMenu(r *request) downloadMenu {
+// newDownloadMenu returns the menu. fixed has the pairs of URL parameters that fix the rows of the list.
+func newDownloadMenu(r *request, fixed ...string) downloadMenu {
 	menu := downloadMenu{MaxRows: downloadLimit(r.filter), Command: filterCommand(r, "find") + " -o csv > requests.csv"}
 	for _, choice := range downloadFormats {
-		menu.Options = append(menu.Options, downloadOption{choice, r.filter.url("/download/" + choice.Name)})
+		menu.Options = append(menu.Options, downloadOption{choice, r.filter.url("/download/"+choice.Name, fixed...)})
 	}
 	menu.Default = menu.Options[0]
 	return menu

@@ -33,6 +33,32 @@ func formatKey(key *table.Key) string {
 	return key.String()
 }
 
+// listAsOf returns the key of the latest exchange that the list may have, on any page and in its download. It returns
+// nil for an empty table, and for the first page of the newest exchanges, whose first row says it.
+func listAsOf(r *request) (*table.Key, error) {
+	asOf, err := r.keyParameter(asOfParameter)
+	if isNewest := !r.filter.isSorted() && !r.URL.Query().Has(beforeParameter); isNewest || asOf != nil || err != nil {
+		return asOf, err
+	}
+	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
+	rows := r.querier.Select(r.Context(), table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1})
+	for x, err := range table.SkipUnreadable(rows, nil) {
+		if err != nil {
+			return nil, err
+		}
+		asOf = new(x.Key())
+	}
+	return asOf, nil
+}
+
+// endingAt returns a copy of the request whose filter omits the exchanges after a key, which may be nil.
+func (r request) endingAt(key *table.Key) *request {
+	if key != nil && (r.filter.Until.IsZero() || key.Time.Time().Before(r.filter.Until)) {
+		r.filter.Until = (key.Time + 1).Time()
+	}
+	return &r
+}
+
 // maxPageOverflow bounds the extra rows of a full page. Rows that share the last key must stay on the page, because the
 // next page starts after that key. Only forged events exceed the bound.
 const maxPageOverflow = 50

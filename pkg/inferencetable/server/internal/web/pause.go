@@ -23,13 +23,17 @@ const (
 // pausedURL returns the list with both ends of its range fixed, so that a reload, the charts and a download cover the
 // same requests.
 func pausedURL(r *request) string {
-	since := r.filter.period.since
-	if !r.filter.Since.IsZero() {
-		since = r.filter.Since.Truncate(time.Millisecond).Format(time.RFC3339Nano)
-	}
 	until := r.now.Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
-	return r.filter.url("/", table.SinceParameter, since, table.UntilParameter, until,
+	return r.filter.url("/", table.SinceParameter, r.filter.fixedSince(), table.UntilParameter, until,
 		pausedParameter, cmp.Or(r.filter.period.since, pausedByDefault))
+}
+
+// fixedSince returns the start of the range as a URL parameter that does not move with the clock.
+func (f urlFilter) fixedSince() string {
+	if f.Since.IsZero() {
+		return f.period.since
+	}
+	return f.Since.Truncate(time.Millisecond).Format(time.RFC3339Nano)
 }
 
 // keepingPause returns the request's filter for the links and forms that change its conditions or its order. Those that

@@ -77,8 +77,8 @@ func parseListSort(text string) (table.Sort, error) {
 	return sort, err
 }
 
-// querySortedList returns a page of a sorted list, and the URL of the next one, if there is one.
-func querySortedList(r *request, hits listHits) (page table.ConversationPage, nextURL string, err error) {
+// querySortedList returns a page of a sorted list, and the cursor of the next one, if there is one.
+func querySortedList(r *request, hits listHits) (page table.ConversationPage, next string, err error) {
 	sort := r.filter.sort
 	query := table.Query{
 		Filter:     r.filter.Filter,
@@ -98,9 +98,9 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 	page, err = hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), rowsPerPage)
 	if page.Next != nil {
 		last := sort.Position(page.Conversations[len(page.Conversations)-1].Latest)
-		nextURL = r.filter.url("/", beforeParameter, sort.FormatPosition(last))
+		next = sort.FormatPosition(last)
 	}
-	return page, nextURL, err
+	return page, next, err
 }
 
 // searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
