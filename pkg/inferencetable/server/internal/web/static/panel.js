@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // The panel shows the page of a request or a conversation beside the list. The address says which one: the parameter
-// _open has the path of that page. Each action changes the address, and render() then follows it, as it does for Back.
+// _open has the path of that page, and _pages and _as_of say which rows the list has. Each action changes the
+// address, and render() then follows it, as it does for Back.
 
 // The list is at the root of the UI, such as / or /sidenote/.
 const root = location.pathname;
@@ -11,6 +12,8 @@ const pagePath = /^(exchange|conversation)\/[^/\\?#]+$/;
 const isPage = (path) => path.startsWith(root) && pagePath.test(path.slice(root.length));
 // The parameters that belong to the page in the panel. It shares all others with the list.
 const pageParameters = ["_format", "_day", "_page"];
+// maxPages bounds the pages of the list that an address can load.
+const maxPages = 200;
 const wideScreen = matchMedia("(width > 64rem)");
 
 const byID = (id) => document.getElementById(id);
@@ -25,6 +28,7 @@ let shownURL, rowID, loading;
 // rowIndex outlasts a row that leaves the list, as when a new thumb no longer matches the filter.
 let rowIndex = 0;
 let isExtending = false;
+let listedPages = 1;
 // shownEntry is the entry of the browser's history that render() has followed last.
 let shownEntry;
 // warnedNotes are the unsaved notes for which the panel has stayed once.
@@ -34,7 +38,7 @@ let warnedNotes;
 function pageURL() {
   const query = new URLSearchParams(location.search);
   const path = query.get("_open") ?? "";
-  query.delete("_open");
+  for (const name of ["_open", "_pages", "_as_of"]) query.delete(name);
   return isPage(path) ? new URL(`${path}?${query}${location.hash}`, location.origin) : null;
 }
 
@@ -61,6 +65,10 @@ async function navigate(link, row) {
   if (!(await mayLeave())) return;
   const query = new URLSearchParams(location.search);
   for (const name of ["_open", ...pageParameters]) query.delete(name);
+  if (listedPages > 1) {
+    query.set("_pages", listedPages);
+    query.set("_as_of", byID("exchanges").dataset.asOf);
+  }
   if (link) query.set("_open", link.pathname);
   for (const [name, value] of new URLSearchParams(link?.search)) {
     if (pageParameters.includes(name)) query.set(name, value);
@@ -79,7 +87,11 @@ async function fetchPage(url, signal) {
   return page;
 }
 
-function render() {
+async function render() {
+  const pages = Math.min(new URLSearchParams(location.search).get("_pages"), maxPages);
+  while (wideScreen.matches && !isExtending && listedPages < pages && olderLink()) {
+    if (!(await extendList())) break;
+  }
   const url = pageURL();
   if (url && !wideScreen.matches) return location.replace(url);
   shownEntry = { state: history.state, address: location.href };
@@ -155,7 +167,7 @@ function showError(text) {
   content.replaceChildren(notice);
 }
 
-// extendList adds the rows of the next page.
+// extendList adds the rows of the next page, and reports whether it could.
 async function extendList() {
   isExtending = true;
   try {
@@ -165,12 +177,16 @@ async function extendList() {
     byID("exchanges").dataset.isExtended = "true";
     document.querySelector("#exchanges tbody").append(...rows.children);
     olderLink().replaceWith(page.querySelector("#exchanges a[rel=next]") ?? "");
+    listedPages++;
     document.dispatchEvent(new Event("panel:load"));
+    return true;
   } catch (error) {
     shownURL = null;
     showError(`The next requests cannot be loaded: ${describeError(error)}`);
+    return false;
+  } finally {
+    isExtending = false;
   }
-  isExtending = false;
 }
 
 // step opens the next row for 1, and the previous one for -1.
@@ -183,7 +199,9 @@ async function step(direction) {
 
 function handleClick(event) {
   // The list is loaded again with its new rows, and the address keeps the panel open.
-  if (!panel.hidden) event.target.closest(".new-rows")?.setAttribute("href", location.pathname + location.search);
+  const query = new URLSearchParams(location.search);
+  for (const name of ["_pages", "_as_of"]) query.delete(name);
+  if (!panel.hidden) event.target.closest(".new-rows")?.setAttribute("href", `${root}?${query}`);
 
   const link = event.target.closest("#exchanges .row-input, #panel-content a[href]");
   const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
