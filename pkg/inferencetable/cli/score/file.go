@@ -35,26 +35,33 @@ func makeRereadable(input io.Reader) (*io.SectionReader, error) {
 	return file, err
 }
 
-// fromFile returns the scores in a file, and the names of the columns that it ignores. It reads JSON lines if the text
+// omissions are the parts of a file that are not stored.
+type omissions struct {
+	columns []string
+	// unrated has the request's ID for each comment that has no score beside it.
+	unrated []string
+}
+
+// fromFile returns the scores in a file, and what it leaves out. It reads JSON lines if the text
 // starts with "{", and otherwise a spreadsheet. reviewed is the value of --column.
-func fromFile(file *io.SectionReader, reviewed []string) (scores source, ignored []string, err error) {
+func fromFile(file *io.SectionReader, reviewed []string) (scores source, ignored omissions, err error) {
 	text := bufio.NewReader(spreadsheet.Text(file))
 	first := nextNonSpace(text)
 	if first == '[' && nextNonSpace(text) == '{' {
-		return nil, nil, errors.New("it is a JSON array: write each score on a line of its own, as jq -c '.[]' does")
+		return nil, ignored, errors.New("it is a JSON array: write each score on a line of its own, as jq -c '.[]' does")
 	}
 	if first == '{' {
 		if len(reviewed) > 0 {
-			return nil, nil, errors.New("it has JSON lines, which have no columns: remove --column")
+			return nil, ignored, errors.New("it has JSON lines, which have no columns: remove --column")
 		}
-		return func(visit func(entry) error) error { return readJSONLines(spreadsheet.Text(file), visit) }, nil, nil
+		return func(visit func(entry) error) error { return readJSONLines(spreadsheet.Text(file), visit) }, ignored, nil
 	}
 	sheet, err := spreadsheet.Open(file, exchangeColumn, table.CorrelationIDColumn.Name)
 	switch {
 	case errors.Is(err, spreadsheet.ErrEmpty):
-		return nil, nil, errNoScores
+		return nil, ignored, errNoScores
 	case err != nil:
-		return nil, nil, err
+		return nil, ignored, err
 	case len(reviewed) > 0:
 		return fromReview(sheet, reviewed)
 	default:

@@ -19,21 +19,43 @@ import (
 // reviewKeys are the columns that can identify the request of a row, the better one first.
 var reviewKeys = []string{table.CorrelationIDColumn.Name, exchangeColumn}
 
-// missingColumnError means that a downloaded list was given without --column.
+// missingColumnError means that a downloaded list was given without --column, or lacks that column.
 type missingColumnError struct {
+	column string
 	header []string
 	// attributes are the table's metadata attributes, which only its server can tell from added columns.
 	attributes []string
 }
 
 func (e *missingColumnError) Error() string {
-	added := slices.DeleteFunc(slices.Clone(e.header), func(name string) bool {
-		return name == "" || export.IsListColumn(name, e.attributes) || isExplanation(name)
-	})
-	if len(added) == 0 {
-		return "it is a list of requests without an added column: add one with your scores, and name it with --column"
+	problem := "it is a list of requests"
+	if e.column != "" {
+		problem = fmt.Sprintf("the header lacks the column %.100q", e.column)
 	}
-	return "it is a list of requests: name each column of scores with --column. The added columns are " + listColumns(added)
+	isScore := func(name string) bool { return strings.EqualFold(name, table.ScorePrefix+e.column) }
+	added := slices.DeleteFunc(addedColumns(e.header, e.attributes), isExplanation)
+	switch i := slices.IndexFunc(e.header, isScore); {
+	case i >= 0:
+		return problem + ": " + explainCorrection(e.header[i])
+	case len(added) == 0:
+		return problem + ", and has no added column: add one with your scores, and name it with --column"
+	default:
+		return problem + ": name each column of scores with --column. The added columns are " + listColumns(added)
+	}
+}
+
+// addedColumns returns the columns that a download does not have.
+func addedColumns(header, attributes []string) []string {
+	return slices.DeleteFunc(slices.Clone(header), func(name string) bool {
+		return name == "" || export.IsListColumn(name, attributes)
+	})
+}
+
+// explainCorrection says how to change the scores that a download has in its column score.NAME.
+func explainCorrection(column string) string {
+	name := strings.TrimSuffix(strings.TrimPrefix(column, table.ScorePrefix), "_"+explanationColumn)
+	return fmt.Sprintf("to correct %.100q, add a column %.100q, and name that with --column. Its cells replace the "+
+		"scores that were given with the same --id", column, name)
 }
 
 // isExplanation reports whether a column has a name for comments, in any spelling.
@@ -52,15 +74,14 @@ type reviewColumn struct {
 	hasLabels bool
 }
 
-// fromReview returns a score for each cell of the named columns that is not empty, and the columns of comments that
-// belong to none of them.
-func fromReview(sheet *spreadsheet.Sheet, names []string) (scores source, ignored []string, err error) {
+// fromReview returns a score for each cell of the named columns that is not empty, and what it leaves out.
+func fromReview(sheet *spreadsheet.Sheet, names []string) (scores source, ignored omissions, err error) {
 	key, columns, err := findReviewColumns(sheet.Header, names)
 	if err == nil {
-		ignored, err = findExplanations(sheet.Header, columns)
+		ignored.columns, err = findExplanations(sheet.Header, columns)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
+		return nil, ignored, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
 	}
 	hopColumns := findHopColumns(sheet.Header)
 	identifying := append([]int{key}, hopColumns...)
@@ -69,6 +90,9 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (scores source, ignore
 			cell := cells[column.index]
 			_, isBool := spreadsheet.Bool(cell)
 			column.hasLabels = column.hasLabels || (cell != "" && !isBool && !spreadsheet.IsNumber(cell))
+			if cell == "" && column.explanation >= 0 && cells[column.explanation] != "" {
+				ignored.unrated = append(ignored.unrated, usage.ParseCSVCell(cells[key]))
+			}
 		}
 		return nil
 	})
@@ -111,7 +135,7 @@ func checkCalculated(sheet *spreadsheet.Sheet, cells []string, index int) error 
 }
 
 // findExplanations gives each column its comments: NAME_explanation, or else explanation if it is the only one. It
-// returns the columns of comments that are left.
+// returns the columns that are left, without those that every download has.
 func findExplanations(header []string, columns []*reviewColumn) (ignored []string, err error) {
 	isUsed := make(map[int]bool)
 	for _, column := range columns {
@@ -135,11 +159,11 @@ func findExplanations(header []string, columns []*reviewColumn) (ignored []strin
 		}
 	}
 	for i, name := range header {
-		if isExplanation(name) && !isUsed[i] && !export.IsListColumn(name, nil) {
+		if !isUsed[i] && !slices.ContainsFunc(reviewKeys, func(key string) bool { return strings.EqualFold(key, name) }) {
 			ignored = append(ignored, name)
 		}
 	}
-	return ignored, nil
+	return addedColumns(ignored, nil), nil
 }
 
 // findHopColumns returns the index of each of hopFields. Unless the header has all of them, as a download does, a column
@@ -176,7 +200,10 @@ func findReviewColumns(header, names []string) (key int, columns []*reviewColumn
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		index := slices.Index(respelled, name)
 		if index < 0 || name == "" {
-			return 0, nil, fmt.Errorf("the header lacks the column %.100q: choose one of %s", name, listColumns(header))
+			return 0, nil, &missingColumnError{column: name, header: header}
+		}
+		if table.IsScore(header[index]) {
+			return 0, nil, fmt.Errorf("the column belongs to the download: %s", explainCorrection(header[index]))
 		}
 		if export.IsListColumn(header[index], nil) {
 			return 0, nil, fmt.Errorf("the column %.100q belongs to the download: add a column with another name", name)

@@ -64,7 +64,10 @@ func TestReviewOfADownload(t *testing.T) {
 
 			clitest.CheckResult(t, run(file, "score -f -"), 2, `added columns are "Quality", "Polite", "language"`)
 			clitest.CheckResult(t, run(file, "score -f - --column typo"), 2, `lacks the column "typo"`)
-			clitest.CheckResult(t, run(file, "score -f - --column score.helpful"), 2, "belongs to the download")
+			clitest.CheckResult(t, run(file, "score -f - --column score.helpful"), 2, "belongs to the download",
+				`add a column "helpful"`)
+			clitest.CheckResult(t, run(file, "score -f - --column helpful"), 2, `add a column "helpful"`, "replace the scores")
+			clitest.CheckResult(t, run(file, "score -f - --column quality"), 0, `ignored: "Polite", "language". `)
 			for range 2 {
 				clitest.CheckResult(t, run(file, "score -f - --column quality --column polite --column language"), 0,
 					"Attached 5 of 5")
@@ -128,9 +131,10 @@ func TestCommentsOfAReview(t *testing.T) {
 		// want has the explanations of the scores grade and tone.
 		want, wantNote string
 	}{
-		{"grade,tone,explanation,x", "--column grade", `"first"`, ""},
+		{"grade,tone,explanation,x", "--column grade", `"first"`, `rate them: "exchange-2"`},
+		{"grade,tone,Comment,x", "--column grade", "", `ignored: "tone", "Comment", "x"`},
 		{"Grade,tone,x,Grade Explanation", "--column grade", `"second"`, ""},
-		{"grade,tone,explanation,grade_explanation", "--column grade", `"second"`, `ignored: "explanation"`},
+		{"grade,tone,explanation,grade_explanation", "--column grade", `"second"`, `ignored: "tone", "explanation"`},
 		{"grade,tone,tone_explanation,grade_explanation", "--column grade --column tone", `"second" "first"`, ""},
 		{"grade,tone,explanation,x", "--column grade --column tone", "", `ignored: "explanation"`},
 		{"grade,tone,x,grade_explanation", "--column grade --column grade_explanation", "", ""},

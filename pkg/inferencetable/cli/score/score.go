@@ -125,7 +125,7 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 			defer file.Close()
 			input = file
 		}
-		var ignored []string
+		var ignored omissions
 		scores, count, ignored, err = o.checkFile(input)
 		if missing, isMissing := errors.AsType[*missingColumnError](err); isMissing {
 			missing.attributes = o.listAttributes(ctx, backends, where)
@@ -133,8 +133,16 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 		if err != nil {
 			return fmt.Errorf("invalid --file %s: %w", o.file, err)
 		}
-		if len(ignored) > 0 {
-			fmt.Fprintf(command.ErrOrStderr(), "Note: these columns are ignored: %s\n", listColumns(ignored))
+		if len(ignored.columns) > 0 && len(o.columns) > 0 {
+			ignored.columns = addedColumns(ignored.columns, o.listAttributes(ctx, backends, where))
+		}
+		if len(ignored.columns) > 0 {
+			fmt.Fprintf(command.ErrOrStderr(), "Warning: these columns are ignored: %s. Comments are read from the column "+
+				"explanation, or with --column from NAME_explanation\n", listColumns(ignored.columns))
+		}
+		if len(ignored.unrated) > 0 {
+			fmt.Fprintf(command.ErrOrStderr(), "Warning: a comment is stored only with a score. To keep the comments on "+
+				"these requests, rate them: %s\n", listColumns(ignored.unrated))
 		}
 	case o.file == "" && len(args) >= 2:
 		if count, err = fromArguments(strings.TrimSpace(args[0]), args[1:]).withDefaults(o.defaults).check(); err != nil {
@@ -164,16 +172,16 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	return report(command.OutOrStdout(), outcomes, count)
 }
 
-// checkFile returns the scores of --file and their number, if all are valid, and the columns that it ignores.
-func (o *scoreOptions) checkFile(input io.Reader) (scores source, count int, ignored []string, err error) {
+// checkFile returns the scores of --file and their number, if all are valid, and what it leaves out.
+func (o *scoreOptions) checkFile(input io.Reader) (scores source, count int, ignored omissions, err error) {
 	content, err := makeRereadable(input)
 	if err != nil {
-		return nil, 0, nil, err
+		return nil, 0, ignored, err
 	}
 	stopSpinner := progress.StartSpinner("Checking scores")
 	defer stopSpinner()
 	if scores, ignored, err = fromFile(content, o.columns); err != nil {
-		return nil, 0, nil, err
+		return nil, 0, ignored, err
 	}
 	scores = scores.withDefaults(o.defaults)
 	if count, err = scores.check(); err == nil && count == 0 {

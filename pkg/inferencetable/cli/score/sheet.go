@@ -23,21 +23,21 @@ const (
 var scoreColumns = []string{exchangeColumn, "name", "value", "label", explanationColumn, "source", "id", "time"}
 
 // fromSheet returns the scores of a sheet with one score in each row, and the names of its other columns.
-func fromSheet(sheet *spreadsheet.Sheet) (scores source, ignored []string, err error) {
+func fromSheet(sheet *spreadsheet.Sheet) (scores source, ignored omissions, err error) {
 	header, err := spreadsheet.Respell(sheet.Header, scoreColumns)
 	has := func(name string) bool { return slices.Contains(header, name) }
 	if isComplete := has(exchangeColumn) && has("name") && (has("value") || has("label")); !isComplete {
 		if ids, _ := spreadsheet.Respell(sheet.Header, reviewKeys); slices.Contains(ids, table.CorrelationIDColumn.Name) {
-			return nil, nil, &missingColumnError{header: ids}
+			return nil, ignored, &missingColumnError{header: ids}
 		}
 		err = cmp.Or(err, fmt.Errorf("the header has %s, but needs exchange, name, and value or label, "+
 			"separated by commas, semicolons or tabs. If a column holds scores, name it with --column",
 			listColumns(sheet.Header)))
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
+		return nil, ignored, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
 	}
-	ignored = slices.DeleteFunc(slices.Clone(header), func(name string) bool {
+	ignored.columns = slices.DeleteFunc(slices.Clone(header), func(name string) bool {
 		return name == "" || slices.Contains(scoreColumns, name)
 	})
 	return func(visit func(entry) error) error {
