@@ -70,6 +70,9 @@ func checkScore(ctx context.Context, querier Querier, wholeTable Filter, field s
 	if err != nil {
 		return err
 	}
+	if slices.Contains(names, strings.TrimPrefix(field, ScorePrefix)) {
+		return nil // All of its scores are withdrawn.
+	}
 	unknown := &UnknownFieldError{Name: field}
 	for _, name := range names[:min(len(names), maxListedNames)] {
 		unknown.listed = append(unknown.listed, ScorePrefix+name)

@@ -131,14 +131,6 @@ func (s Score) IsWithdrawn() bool {
 	return s.Label == ThumbWithdrawn && s.Name == ThumbName && s.ID == ScoreIDFromUI && s.Value == nil
 }
 
-// Ratings returns the scores that are not withdrawn.
-func Ratings(scores []Score) []Score {
-	if !slices.ContainsFunc(scores, Score.IsWithdrawn) {
-		return scores
-	}
-	return slices.DeleteFunc(slices.Clone(scores), Score.IsWithdrawn)
-}
-
 func isScoreText(text string) bool {
 	isOneLine := utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 	return isOneLine && len(text) <= MaxScoreTextBytes && text == strutil.NonBlank(text)

@@ -63,10 +63,10 @@ func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, 
 }
 
 // VisitScores calls visit with the mean value and the newest label for each score name, and then with the list of
-// names. scores must come from scoring.Current. It skips those that are withdrawn.
+// names. scores must come from scoring.Current. A withdrawn one adds only its name, so that filters stay valid.
 func VisitScores(scores []Score, visit func(Value)) {
 	var names []string
-	for scores = Ratings(scores); len(scores) > 0; {
+	for len(scores) > 0 {
 		name := scores[0].Name
 		names = append(names, name)
 		var total, count float64
@@ -77,7 +77,7 @@ func VisitScores(scores []Score, visit func(Value)) {
 				total += math.Round(*score.Value * ScoreScale)
 				count++
 			}
-			if score.Label != "" && !score.Time.Before(labeled.Time) {
+			if score.Label != "" && !score.IsWithdrawn() && !score.Time.Before(labeled.Time) {
 				labeled = score
 			}
 		}

@@ -39,11 +39,11 @@ const isWithdrawn = "s.label = '" + table.ThumbWithdrawn + "' AND s.name = '" + 
 
 // scoreFields is [table.VisitScores] in SQL. It maps each name to the mean of the numbers and the newest label.
 const scoreFields = `transform_values(
-	multimap_from_entries(transform(filter(?, s -> NOT (` + isWithdrawn + `)), s -> ROW(s.name, s))),
+	multimap_from_entries(transform(?, s -> ROW(s.name, s))),
 	(name, same) -> CAST(ROW(
 		round(reduce(filter(same, s -> is_finite(s.number)), 0e0, (total, s) -> total + s.number, total -> total)
 			/ nullif(cardinality(filter(same, s -> is_finite(s.number))), 0)),
-		array_max(filter(same, s -> s.label <> '')).label
+		array_max(filter(same, s -> s.label <> '' AND NOT (` + isWithdrawn + `))).label
 	) AS ROW(number BIGINT, label VARCHAR)))`
 
 // scoredExchanges returns SQL for all exchanges with an added column scores, a map from name to value and label.

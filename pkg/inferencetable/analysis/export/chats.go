@@ -21,7 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -164,7 +163,8 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 			return nil, reason
 		}
 	}
-	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: table.Ratings(x.Scores), isRedacted: x.Redacted}
+	scores := slices.DeleteFunc(slices.Clone(x.Scores), table.Score.IsWithdrawn)
+	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: scores, isRedacted: x.Redacted}
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	if reason = checkBody(request, x.RequestOmitted); reason != "" {
 		return d, reason

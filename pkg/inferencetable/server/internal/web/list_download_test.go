@@ -233,3 +233,50 @@ func TestCSVCellsAreSafeInASpreadsheet(t *testing.T) {
 		assertEqual(t, "cell", records[1][slices.Index(records[0], "input")], want)
 	}
 }
+
+func TestDownloadOmitsRowsThatArriveAfterTheList(t *testing.T) {
+	for _, view := range []string{"_sort=-duration_ms", "_sort=time&search=q", "search=q", "", "until=2100-01-01"} {
+		store := newStore()
+		for n := range 60 {
+			x := newChat(0, fmt.Sprint("q", n), "ok")
+			x.Time += table.Timestamp(n)
+			store.rows = append(store.rows, x)
+		}
+		c := newClient(t, store)
+		first := c.get("/?" + view)
+		store.rows = append(store.rows, newChat(1, "q-late", "ok"))
+
+		second := c.get(first.find(`rel="next" href="([^"]*)"`))
+		assertEqual(t, view+": rows of page 2", strings.Count(second.body, `class="row-input"`), 10)
+		assertEqual(t, view+": download of page 2", len(c.get(second.downloadURL("Test cases")).questions()), 60)
+		if isLive := strings.Contains(first.body, `class="live"`); !isLive {
+			assertEqual(t, view+": download of page 1", len(c.get(first.downloadURL("Test cases")).questions()), 60)
+		}
+	}
+}
+
+func TestEachDownloadCountsPlaceholders(t *testing.T) {
+	const path, text = "/v1/models/m:predict", "Write to <EMAIL_ADDRESS>"
+	store := newStore(newChat(1, text, "ok"), newChat(2, "Why <b>?", "ok"), newChat(3, "Hello", "ok"),
+		newExchange(4, path, `{"instances":[["<EMAIL_ADDRESS>"],["a"]]}`, `{"predictions":[1,2]}`))
+	store.rows[0].Redacted, store.rows[2].Redacted, store.rows[3].Redacted = true, true, true
+	store.rows[3].RequestRedacted = true
+	c := newClient(t, store)
+	for format, want := range map[string]string{"chats": "1", "evals": "1", "rows": "1", "csv": "2", "xlsx": "2"} {
+		assertEqual(t, format, c.get("/download/"+format).header.Get("Sidenote-Placeholders"), want)
+	}
+}
+
+func TestWithdrawnThumbIsNoRating(t *testing.T) {
+	store := newStore(newChat(1, "q", "ok"))
+	store.setScores(table.Score{Name: "helpful", ID: "ui", Label: "withdrawn"})
+	c := newClient(t, store)
+	c.get("/?score.helpful=(any)").assertLacks(`class="row-input"`)
+	c.get("/?score.helpful!=(any)").assertContains(`class="row-input"`)
+	c.get("/download/csv").assertLacks("withdrawn")
+	c.get("/download/evals").assertLacks("withdrawn")
+
+	// Another sender can mean something else by that label.
+	store.setScores(table.Score{Name: "helpful", ID: "app", Label: "withdrawn"})
+	c.get("/download/csv").assertContains("withdrawn")
+}
