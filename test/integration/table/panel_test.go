@@ -133,6 +133,20 @@ func TestPanelMarksTenAnswersAcrossPages(t *testing.T) {
 	}
 }
 
+func TestPanelKeepsItsPlaceBeyondTheFirstPage(t *testing.T) {
+	// The first page ends at 6.
+	_, b := openQuestions(t, 55, "/")
+	b.run(chromedp.Click(questionLink(6)))
+	b.waitForQuestion(6)
+	b.pressKeys(kb.ArrowDown)
+	b.waitForQuestion(5)
+
+	b.navigate(evaluate[string](b, `location.href`))
+	b.waitForQuestion(5)
+	b.pressKeys(kb.ArrowDown)
+	b.waitForQuestion(4)
+}
+
 func TestPanelSavesANoteThatIsLeft(t *testing.T) {
 	tests := map[string]func(*browser){
 		"Previous":            func(b *browser) { b.run(chromedp.Click(chromedp.ID("panel-previous"))) },

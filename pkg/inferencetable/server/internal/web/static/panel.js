@@ -65,10 +65,11 @@ async function navigate(link, row) {
   if (!(await mayLeave())) return;
   const query = new URLSearchParams(location.search);
   for (const name of ["_open", ...pageParameters]) query.delete(name);
-  if (listedPages > 1) {
-    query.set("_pages", listedPages);
-    query.set("_as_of", byID("exchanges").dataset.asOf);
-  }
+  if (listedPages > 1) query.set("_pages", listedPages);
+  // New rows would push the open one off its page. A live list goes on once the panel is closed.
+  const list = byID("exchanges");
+  if (link || listedPages > 1) query.set("_as_of", list.dataset.asOf);
+  else if (list.dataset.pollInterval) query.delete("_as_of");
   if (link) query.set("_open", link.pathname);
   for (const [name, value] of new URLSearchParams(link?.search)) {
     if (pageParameters.includes(name)) query.set(name, value);
