@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -36,14 +37,16 @@ type runningServer struct {
 	t                          *testing.T
 	eventURL, uiURL, teamUIURL string
 	client                     *api.Client
+	reads                      *readLines
 	// shutdown stops the server as a signal does.
 	shutdown func()
 }
 
 func startServer(t *testing.T, dir string) *runningServer {
 	t.Helper()
+	reads := new(readLines)
 	tableServer, err := embedded.Open(embedded.Options{
-		Options: server.Options{Redact: redact.Options{Names: []string{"pin"}}},
+		Options: server.Options{Redact: redact.Options{Names: []string{"pin"}}, ReadLog: reads},
 		DB:      db.Options{Dir: dir, Syncer: fsync.None{}},
 	})
 	if err != nil {
@@ -55,6 +58,8 @@ func startServer(t *testing.T, dir string) *runningServer {
 		UIGuard:   access.Guard{Token: token},
 		TeamUI:    listen(t),
 		TeamProxy: netip.MustParsePrefix("127.0.0.1/32"),
+
+		TeamUserHeader: "X-User",
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -62,6 +67,7 @@ func startServer(t *testing.T, dir string) *runningServer {
 	go func() { served <- tableServer.Serve(ctx, listeners) }()
 	s := &runningServer{
 		t:         t,
+		reads:     reads,
 		eventURL:  "http://" + listeners.Events.Addr().String(),
 		uiURL:     "http://" + listeners.UI.Addr().String(),
 		teamUIURL: "http://" + listeners.TeamUI.Addr().String(),
@@ -110,6 +116,12 @@ func (s *runningServer) do(method, target string, header http.Header, body strin
 // send posts the request or response event of an exchange in the namespace team-a.
 func (s *runningServer) send(kind, correlationID, body string) {
 	s.t.Helper()
+	s.sendWith(nil, kind, correlationID, body)
+}
+
+// sendWith is like send, but replaces some headers.
+func (s *runningServer) sendWith(replaced http.Header, kind, correlationID, body string) {
+	s.t.Helper()
 	header := http.Header{
 		"Content-Type":     {"application/json"},
 		"Ce-Specversion":   {"1.0"},
@@ -118,8 +130,10 @@ func (s *runningServer) send(kind, correlationID, body string) {
 		"Ce-Type":          {"io.kubeflow.serving.inference." + kind},
 		"Ce-Subject":       {"/v1/chat/completions"},
 		"Ce-Namespace":     {"team-a"},
+		"Ce-Topic":         {"parcels"},
 		"Ce-Correlationid": {correlationID},
 	}
+	maps.Copy(header, replaced)
 	if status, response := s.do(http.MethodPost, s.eventURL, header, body); status != http.StatusOK {
 		s.t.Fatalf("send %s event: got %d %s", kind, status, response)
 	}

@@ -124,7 +124,7 @@ func (s *testServer) serveBehindOAuth2Proxy(t *testing.T, issuerURL string) stri
 	external := url.URL{Scheme: "http", Host: reserved.Addr().String(), Path: "/sidenote/"}
 	listeners := server.Listeners{
 		Events: s.listen(), UI: s.listen(), TeamUI: s.listen(),
-		TeamProxy: netip.MustParsePrefix("127.0.0.1/32"), TeamURL: external,
+		TeamProxy: netip.MustParsePrefix("127.0.0.1/32"), TeamURL: external, TeamUserHeader: "X-Forwarded-Email",
 	}
 	s.serve(listeners)
 
@@ -193,6 +193,7 @@ func TestTeamUIBehindOAuth2Proxy(t *testing.T) {
 			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, home+path, nil)
 			// The proxy must replace a header that the client has set. This one names team-b.
 			request.Header.Set("X-Forwarded-Groups", "Basic dGVhbS1iOng=")
+			request.Header.Set("X-Forwarded-Email", "forged@example.com")
 			response, err := client.Do(request)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
@@ -219,6 +220,11 @@ func TestTeamUIBehindOAuth2Proxy(t *testing.T) {
 				t.Errorf("%s, /%s: got status %d and the teams %q, want %d and %q", name, path, status, got, test.status, test.teams)
 			}
 		}
+	}
+
+	reads, err := os.ReadFile(tableServer.readLogPath)
+	if text := string(reads); err != nil || !strings.Contains(text, `"reader":"user@example.com"`) || strings.Contains(text, "forged") {
+		t.Errorf("got the record of reads %q and error %v, want only the user who has logged in", reads, err)
 	}
 
 	// A browser logs in, returns to the page that it asked for, and gets scripts and live updates through the proxy.

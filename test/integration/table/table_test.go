@@ -10,6 +10,8 @@ package table
 import (
 	"fmt"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -43,6 +45,8 @@ type testServer struct {
 	uiServer *httptest.Server
 	// url is the base URL of the web UI.
 	url string
+	// readLogPath is the file with the record of reads.
+	readLogPath string
 }
 
 func newTestServer(t testing.TB) *testServer {
@@ -52,7 +56,13 @@ func newTestServer(t testing.TB) *testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tableServer, err := embedded.Open(embedded.Options{Options: server.Options{Prices: prices}, DB: db.Options{Dir: dir}})
+	readLog, err := os.Create(filepath.Join(t.TempDir(), "reads"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { readLog.Close() })
+	options := server.Options{Prices: prices, ReadLog: readLog}
+	tableServer, err := embedded.Open(embedded.Options{Options: options, DB: db.Options{Dir: dir}})
 	if err != nil {
 		t.Fatalf("open table: %v", err)
 	}
@@ -65,13 +75,14 @@ func newTestServer(t testing.TB) *testServer {
 	uiServer := httptest.NewServer(tableServer.UIHandler(access.Guard{Token: uiToken}))
 	t.Cleanup(uiServer.Close)
 	return &testServer{
-		t:        t,
-		dir:      dir,
-		server:   tableServer,
-		table:    tableServer.DB,
-		ingest:   tableServer.Ingest,
-		uiServer: uiServer,
-		url:      uiServer.URL,
+		t:           t,
+		dir:         dir,
+		readLogPath: readLog.Name(),
+		server:      tableServer,
+		table:       tableServer.DB,
+		ingest:      tableServer.Ingest,
+		uiServer:    uiServer,
+		url:         uiServer.URL,
 	}
 }
 

@@ -113,11 +113,16 @@ func MarkLive(ctx context.Context, isPoll bool) {
 	update(ctx, func(rec *record) { rec.isLive, rec.isPoll = true, isPoll })
 }
 
+// rowVersion identifies what a row shows. A row is new again once its response has arrived.
+type rowVersion struct {
+	key         table.Key
+	hasResponse bool
+}
+
 // Add records that the response has a row.
 func Add(ctx context.Context, x *table.Exchange) {
 	update(ctx, func(rec *record) {
-		// A row is new again once its response has arrived.
-		if rec.remember(maphash.Comparable(seed, x.Key()) + uint64(x.Status)) {
+		if rec.remember(maphash.Comparable(seed, rowVersion{x.Key(), x.Failed != nil})) {
 			if rec.rows++; len(rec.ids) < maxListed {
 				rec.ids = append(rec.ids, clean(x.CorrelationID))
 			}
@@ -128,11 +133,6 @@ func Add(ctx context.Context, x *table.Exchange) {
 // Reset forgets the reads so far. It is for a handler that knows which rows it shows, and passes them to [Add].
 func Reset(ctx context.Context) {
 	update(ctx, func(rec *record) { rec.reads = reads{} })
-}
-
-// Skip returns a context whose reads are not recorded. It is for rows that the response does not show.
-func Skip(ctx context.Context) context.Context {
-	return context.WithValue(ctx, recordKey{}, nil)
 }
 
 // remember reports whether an item is new to the next line.
