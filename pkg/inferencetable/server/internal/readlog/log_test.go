@@ -80,3 +80,17 @@ func TestLongResponseIsRecordedWhileItLasts(t *testing.T) {
 		}
 	})
 }
+
+func BenchmarkRecordOf100000Rows(b *testing.B) {
+	rows := make([]table.Exchange, 100_000)
+	for n := range rows {
+		rows[n].CorrelationID = fmt.Sprintf("%036d", n)
+	}
+	for b.Loop() {
+		serve("10.0.0.1:1", nil, func(r *http.Request) {
+			for n := range rows {
+				Add(r.Context(), &rows[n])
+			}
+		})
+	}
+}
