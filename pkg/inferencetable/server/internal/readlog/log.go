@@ -122,7 +122,8 @@ type rowVersion struct {
 // Add records that the response has a row.
 func Add(ctx context.Context, x *table.Exchange) {
 	update(ctx, func(rec *record) {
-		if rec.remember(maphash.Comparable(seed, rowVersion{x.Key(), x.Failed != nil})) {
+		// Do not hash the rest of a long stream, which repeats no row.
+		if len(rec.items) == maxRemembered || rec.remember(maphash.Comparable(seed, rowVersion{x.Key(), x.Failed != nil})) {
 			if rec.rows++; len(rec.ids) < maxListed {
 				rec.ids = append(rec.ids, clean(x.CorrelationID))
 			}
