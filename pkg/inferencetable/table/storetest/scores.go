@@ -44,12 +44,6 @@ func (g *generator) addScores() {
 			}
 			g.data[i].scores = append(g.data[i].scores, score)
 		}
-		if i%5 == 0 {
-			g.data[i].scores = append(g.data[i].scores, table.Score{
-				Exchange: record.Exchange.RequestID, Name: table.ThumbName, Label: table.ThumbWithdrawn,
-				ID: table.ScoreIDFromUI, Time: Now.Add(-time.Minute),
-			})
-		}
 	}
 }
 
@@ -79,9 +73,6 @@ func (r *row) setScores(versions []table.Score) {
 	r.labels = make(map[string]string)
 	totals, counts := make(map[string]float64), make(map[string]float64)
 	for _, score := range slices.SortedFunc(maps.Values(newest), byTime) {
-		if score.Label == table.ThumbWithdrawn {
-			continue
-		}
 		field := "score." + score.Name
 		r.labels[field] = cmp.Or(score.Label, r.labels[field])
 		if score.Value != nil {
