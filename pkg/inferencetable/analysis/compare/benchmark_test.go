@@ -163,17 +163,19 @@ func (s *simulatedTable) during(filter table.Filter) []simulatedRequest {
 	return s.requests[index(filter.Since):index(cmp.Or(filter.Until, atSecond(s.now)))]
 }
 
-// Select returns only the first match.
+// Select returns only the first match, unless both Revisions are selected.
 func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	requests := slices.Backward(s.during(query.Filter))
 	if query.OldestFirst {
 		requests = slices.All(s.during(query.Filter))
 	}
 	revision := slices.Index(revisionNames, query.Filter.Only(revisionField))
+	hasBoth := len(query.Filter.Where[revisionField]) == len(revisionNames)
 	return func(yield func(*table.Exchange, error) bool) {
+		var x table.Exchange
 		for _, request := range requests {
-			if request.revision == revision {
-				yield(&table.Exchange{Time: table.NewTimestamp(atSecond(request.at))}, nil)
+			x.Time, x.Revision = table.NewTimestamp(atSecond(request.at)), revisionNames[request.revision]
+			if (hasBoth || request.revision == revision) && (!yield(&x, nil) || !hasBoth) {
 				return
 			}
 		}

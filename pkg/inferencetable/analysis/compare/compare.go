@@ -306,25 +306,49 @@ func (c *Comparison) newPair(
 	if err != nil {
 		return Pair{}, err
 	}
-	period := c.choosePeriod(m)
-	isNull := func(value string) bool { return value == "" }
-	pair := Pair{
-		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope), isNull), "/"),
-		Baseline:  m.baseline.during(period),
-		Candidate: m.candidate.during(period),
-		Period:    period,
-		service:   c.serviceConditions(m.scope),
+	evaluateIn := func(period Period) (Pair, error) {
+		isNull := func(value string) bool { return value == "" }
+		pair := Pair{
+			Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope), isNull), "/"),
+			Baseline:  m.baseline.during(period),
+			Candidate: m.candidate.during(period),
+			Period:    period,
+			service:   c.serviceConditions(m.scope),
+		}
+		baseline, candidate, err := c.readSamples(ctx, querier, pair)
+		if err != nil {
+			return Pair{}, err
+		}
+		pair.Verdict, pair.Measures = evaluate(baseline, candidate, servicePairs)
+		if pair.Verdict == Worse && allPairs > servicePairs {
+			amongAll, _ := evaluate(baseline, candidate, allPairs)
+			pair.mayBeChance = amongAll != Worse
+		}
+		if pair.Verdict != Worse && period.IsSequential {
+			pair.Verdict = TooFewRequests
+		}
+		if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
+			c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate)
+		}
+		return pair, err
 	}
-	baseline, candidate, err := c.readSamples(ctx, querier, pair)
+	pair, err := evaluateIn(c.choosePeriod(m))
 	if err != nil {
 		return Pair{}, err
 	}
-	pair.Verdict, pair.Measures = evaluate(baseline, candidate, servicePairs)
-	if pair.Verdict == Worse && allPairs > servicePairs {
-		amongAll, _ := evaluate(baseline, candidate, allPairs)
-		pair.mayBeChance = amongAll != Worse
+	if isAlone, err := c.servedAlone(ctx, querier, pair); err != nil {
+		return Pair{}, err
+	} else if isAlone {
+		whole, err := evaluateIn(c.wholePeriod(m))
+		if err != nil {
+			return Pair{}, err
+		}
+		// An earlier outage of the baseline must not excuse what the common period has shown.
+		if pair.Verdict != Worse || whole.Verdict == Worse {
+			pair = whole
+		}
 	}
-	if pair.Verdict != Worse {
+	if pair.Verdict != Worse && !pair.Period.IsSequential {
 		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
 			return Pair{}, err
 		}
@@ -337,20 +361,17 @@ func (c *Comparison) newPair(
 		}
 		if pair.silence != nil && !c.isRetired(m, pair.silence) {
 			pair.Verdict = Silent
-		} else if pair.Period.IsSequential {
-			pair.Verdict = TooFewRequests
 		} else if pair.silence != nil && c.hasFallenQuiet(m.candidate) {
 			pair.quietSince = m.candidate.lastRequest.In(c.Report.Zone())
 		}
 	}
-	if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
-		if c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate); err != nil {
-			return Pair{}, err
-		}
-	}
 	pair.Summary = c.summarize(pair)
+	if whole := pair.Candidate.whole; pair.silence != nil && pair.Verdict != Silent {
+		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline stopped. With that time, its failure "+
+			"rate is %s, and its median latency %s.", usage.FailureRate.Describe(whole), usage.MedianLatency.Describe(whole))
+	}
 	if !pair.quietSince.IsZero() {
-		pair.Summary += fmt.Sprintf(" It cannot pass, because %s.", pair.describeQuiet())
+		pair.Summary += " " + pair.describeQuiet() + "."
 	} else if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
 		pair.RuledOut = pair.describeTolerances()
 	}

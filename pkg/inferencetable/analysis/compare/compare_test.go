@@ -348,7 +348,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 			[]rowset.Rows{steady("shop-1", 200, 0, 600), steady("shop-2", 200, 0, 600), steady("shop-2", 45, 600, 842)}, pass,
 		},
 		"the baseline has stopped too soon": {
-			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "too few requests ran side by side",
+			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "did not run at the same time",
 		},
 		"the baseline has stopped before the period": {
 			[]rowset.Rows{steady("shop-1", 30, -60, -30), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,

@@ -50,7 +50,7 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	case c.Pairs[0].Verdict == Worse:
 		return false, fmt.Errorf("%q looks worse, which can be chance among %d services: gate it alone, with the filter %s",
 			c.Pairs[0].Candidate.Value, len(services), c.Pairs[0].service)
-	case c.Pairs[0].Verdict == Silent && !c.isNamed:
+	case !c.isNamed && (c.Pairs[0].Verdict == Silent || (c.Pairs[0].Period.IsSequential && len(c.Pairs) > 1)):
 		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()

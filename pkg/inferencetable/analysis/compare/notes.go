@@ -33,7 +33,7 @@ func (c *Comparison) summarize(pair Pair) string {
 			missing.Value))
 	}
 	if pair.Verdict == TooFewRequests && pair.Period.IsSequential {
-		return fmt.Sprintf("The %s cannot be evaluated: it did not serve beside %q.", subject, pair.Baseline.Value)
+		return fmt.Sprintf("The %s cannot be evaluated: it ran at another time than %q.", subject, pair.Baseline.Value)
 	}
 	var nouns []string
 	for _, m := range pair.Measures {
@@ -95,9 +95,6 @@ func (c *Comparison) Notes() []string {
 	}
 	notes = append(notes, "The verdicts treat requests as independent, "+
 		"so sticky routing or a batch that fails together can cause a false one.")
-	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.silence != nil && pair.Verdict != Silent }) {
-		notes = append(notes, "A verdict says nothing about the time after its baseline has stopped.")
-	}
 	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.mayBeChance }) {
 		notes = append(notes, "Each service is evaluated on its own, so among several, one can look worse by chance.")
 	}

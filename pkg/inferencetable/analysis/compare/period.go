@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
@@ -30,8 +31,8 @@ type Period struct {
 	// so that later load counts against neither. It also precedes now by at least the baseline's p99 latency, so that
 	// each request has had time to get its response. It equals Since if no request is that old.
 	Until time.Time `json:"until"`
-	// IsSequential is true if one side has replaced the other, as in a rollout without a canary. The period then has
-	// all requests of both, and the candidate cannot pass.
+	// IsSequential is true if one side has replaced the other, as in a rollout without a canary, or its rollback. The
+	// period then has all requests of both, and the candidate cannot pass.
 	IsSequential bool `json:"sequential,omitempty"`
 }
 
@@ -72,10 +73,9 @@ func (c *Comparison) choosePeriod(m match) Period {
 	if earlier.firstRequest.After(later.firstRequest) {
 		earlier, later = later, earlier
 	}
-	zone := c.Report.Zone()
 	hasEnded := !earlier.firstRequest.IsZero() && earlier.lastRequest.Before(later.firstRequest)
 	if hasEnded && later.whole.Logged >= minMissedRequests {
-		return Period{Since: earlier.firstRequest.In(zone), Until: c.queryEnd().In(zone), IsSequential: true}
+		return c.wholePeriod(m)
 	}
 
 	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
@@ -89,7 +89,53 @@ func (c *Comparison) choosePeriod(m match) Period {
 	if since.IsZero() || since.After(until) {
 		since = until
 	}
-	return Period{Since: since.In(zone), Until: until.In(zone)}
+	return Period{Since: since.In(c.Report.Zone()), Until: until.In(c.Report.Zone())}
+}
+
+// wholePeriod returns the period that has all requests of both sides.
+func (c *Comparison) wholePeriod(m match) Period {
+	since := slices.MinFunc([]time.Time{m.baseline.firstRequest, m.candidate.firstRequest}, time.Time.Compare)
+	return Period{Since: since.In(c.Report.Zone()), Until: c.queryEnd().In(c.Report.Zone()), IsSequential: true}
+}
+
+// servedAlone reports whether the candidate had all traffic for a while, and shared too little of it to be judged, as in
+// a switch with draining pods or a rollback. pair is the result for the common period.
+func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pair Pair) (bool, error) {
+	const maxRows = 10_000
+
+	if pair.Period.IsSequential || pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minMissedRequests {
+		return false, nil
+	}
+	// A turn is a request of the baseline next to one of the candidate. Many turns show a split of the traffic.
+	filter, maxTurns := c.bothSides(pair), 100
+	if pair.Verdict == TooFewRequests {
+		filter, maxTurns = between(filter, pair.Candidate.firstRequest, pair.Candidate.lastRequest), plannedRequests
+	}
+	filter.Engine = table.EngineEmbedded
+	candidate, err := rowfilter.Compile(table.Filter{}.With(usage.GroupField(c.Field), pair.Candidate.Value))
+	if err != nil {
+		return false, err
+	}
+	var requests, run, longestRun, turns int
+	var previous table.Timestamp
+	query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: maxRows}
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+		switch {
+		case err != nil:
+			return false, fmt.Errorf("read the order of the requests: %w", err)
+		case turns == maxTurns:
+			return false, nil
+		case !candidate.Matches(x):
+			turns, run = turns+min(run, 1), 0
+		case x.Time != previous: // Requests with the same time have no order.
+			requests, run, previous = requests+1, run+1, x.Time
+			longestRun = max(longestRun, run)
+		}
+	}
+	// A canary with a large share has long runs by chance. So the run must have most of its requests, or the baseline
+	// must have missed minMissedRequests turns in it.
+	isUnusual := longestRun*max(turns, minMissedRequests) >= minMissedRequests*(requests-longestRun)
+	return longestRun >= minMissedRequests && isUnusual, nil
 }
 
 func (c *Comparison) queryEnd() time.Time {
@@ -117,14 +163,8 @@ func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides
 	return nil
 }
 
-// readSamples reads both sides of a pair in one pass over the table.
-func (c *Comparison) readSamples(
-	ctx context.Context, querier table.Querier, pair Pair,
-) (baseline, candidate *sample, err error) {
-	baseline, candidate = &sample{}, &sample{}
-	if pair.Period.IsEmpty() {
-		return baseline, candidate, nil
-	}
+// bothSides returns the filter for the requests of both sides in a pair's period.
+func (c *Comparison) bothSides(pair Pair) table.Filter {
 	field := usage.GroupField(c.Field)
 	filter := pair.Baseline.Filter.With(field, "")
 	for _, side := range []Side{pair.Baseline, pair.Candidate} {
@@ -133,8 +173,18 @@ func (c *Comparison) readSamples(
 			filter.Where[field] = append(filter.Where[field], side.Value)
 		}
 	}
+	return filter
+}
 
-	report, err := c.Report.Regroup(ctx, querier, filter, slices.Concat(sampleFields, []string{c.Field}))
+// readSamples reads both sides of a pair in one pass over the table.
+func (c *Comparison) readSamples(
+	ctx context.Context, querier table.Querier, pair Pair,
+) (baseline, candidate *sample, err error) {
+	baseline, candidate = &sample{}, &sample{}
+	if pair.Period.IsEmpty() {
+		return baseline, candidate, nil
+	}
+	report, err := c.Report.Regroup(ctx, querier, c.bothSides(pair), slices.Concat(sampleFields, []string{c.Field}))
 	if err != nil {
 		return nil, nil, fmt.Errorf("count the requests of the common period: %w", err)
 	}

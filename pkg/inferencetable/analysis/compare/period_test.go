@@ -8,10 +8,13 @@ package compare
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 // The promise: what one Revision meets while it serves alone changes no verdict, and a canary that has stopped never
@@ -66,5 +69,103 @@ func TestStoppedBaselineOfUnknownAgeDoesNotPass(t *testing.T) {
 	c, err := New(t.Context(), rowQuerier{rows: rows}, usage.Query{By: []string{"version"}}, "", "", now)
 	if err != nil || c.Pairs[0].Verdict != Silent {
 		t.Errorf("got %+v and %v, want the verdict silent", c, err)
+	}
+}
+
+// phase is a time in which the Revision a-2 gets a share of the requests, and a-1 the others.
+type phase struct {
+	requests int
+	share    float64
+}
+
+// roll returns the requests of some phases, ten a second. The last is a second before now. change modifies those of a-2.
+func roll(random *rand.Rand, change func(*table.Exchange), phases ...phase) rowset.Rows {
+	var rows rowset.Rows
+	for _, p := range phases {
+		for range p.requests {
+			x := revision("a-1", 1, 0, 0)[0]
+			x.DurationMS = new(90 + random.Int64N(20))
+			if random.Float64() < p.share {
+				x.Revision = "a-2"
+				change(x)
+			}
+			rows = append(rows, x)
+		}
+	}
+	for i, x := range rows {
+		x.Time = table.NewTimestamp(now.Add(time.Duration(i-len(rows))*100*time.Millisecond - time.Second))
+	}
+	return rows
+}
+
+// The promise: after a switch of all traffic, the overlap of draining pods, a rollback and a second attempt change no
+// verdict. A bad Revision is worse, no Revision passes, and the comparison says that the two ran at different times.
+func TestSwitchOfAllTrafficComparesAllRequests(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	for i := range 60 {
+		isBad := i%2 == 0
+		change := func(x *table.Exchange) { x.Failed = new(isBad && random.IntN(2) == 0) }
+		drain := func() phase { return phase{random.IntN(3) * random.IntN(10), 0.5} }
+		alone := func(share float64) phase { return phase{100 + random.IntN(200), share} }
+		phases := []phase{alone(0), drain(), alone(1), drain(), alone(0), drain(), alone(1)}[:3+2*(i/2%3)]
+		rows := roll(random, change, phases...)
+
+		for _, names := range [][2]string{{}, {"a-1", "a-2"}} {
+			c := compareRevisions(t, rows, names[0], names[1])
+			pair := c.Pairs[0]
+			isWorse, err := c.Gate()
+			if isWorse != isBad || (err == nil) != isBad {
+				t.Errorf("%v, bad = %t: got %q, %t and %v", phases, isBad, pair.Summary, isWorse, err)
+			}
+			if isWorse && pair.Period.Until.Sub(pair.Period.Since) < 2*time.Second {
+				continue // The overlap was enough to show the failures.
+			}
+			compared := int(*pair.Measures[0].Baseline + *pair.Measures[0].Candidate)
+			if compared != len(rows) || !strings.Contains(pair.Period.String(), "not run at the same time") {
+				t.Errorf("%v: compared %d of %d requests. %s", phases, compared, len(rows), pair.Period)
+			}
+			if !isBad && pair.Verdict != TooFewRequests {
+				t.Errorf("%v: got the verdict %q", phases, pair.Verdict)
+			}
+		}
+	}
+}
+
+// The promise: a young canary beside its baseline has too few requests, although the service has become slower. With a
+// large share, it often gets 20 requests in a row.
+func TestYoungCanaryHasTooFewRequests(t *testing.T) {
+	random := rand.New(rand.NewPCG(5, 6))
+	for range 15 {
+		for _, young := range []phase{{20 + random.IntN(400), 0.1}, {4 + random.IntN(80), 0.5}, {120, 0.85}} {
+			rows := roll(random, func(*table.Exchange) {}, phase{200, 0}, young)
+			for _, x := range rows[:200] {
+				x.DurationMS = new(int64(10))
+			}
+			pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]
+			if pair.Verdict != TooFewRequests || pair.Period.IsSequential {
+				t.Errorf("%v: got %q. %s", young, pair.Summary, pair.Period)
+			}
+		}
+	}
+}
+
+func TestRevisionMustServeTwentyRequestsAlone(t *testing.T) {
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	for requests, want := range map[int]bool{19: false, 20: true} {
+		rows := roll(rand.New(rand.NewPCG(1, 2)), failed, phase{100, 0}, phase{requests, 1}, phase{100, 0})
+		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; (pair.Verdict == Worse) != want {
+			t.Errorf("%d requests: got %q, want worse = %t", requests, pair.Summary, want)
+		}
+	}
+}
+
+func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	rows := slices.Concat(steady("a-1", 300, 0, 300), steady("a-2", 300, 0, 300),
+		steady("a-2", 200, 300, 600), steady("a-2", 200, 300, 600, failed))
+	pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]
+	const want = "With that time, its failure rate is 29 %"
+	if pair.Verdict != NoDifference || !strings.Contains(pair.Summary, want) || strings.Contains(pair.Summary, "pass") {
+		t.Errorf("got %q, want no difference, and %q", pair.Summary, want)
 	}
 }

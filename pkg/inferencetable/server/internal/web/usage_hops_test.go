@@ -136,4 +136,7 @@ func TestCompareShowsWhatServedSideBySide(t *testing.T) {
 		p.assertContains("No such Revision")
 		p.assertLacks("oo few requests")
 	}
+	serve("shop-00003", time.Hour, 50)
+	assertEqual(t, "verdict after a switch", c.get("/usage?_by=revision&_compare=shop-00001,shop-00003").find(verdict),
+		"different times")
 }
