@@ -45,6 +45,8 @@ type Options struct {
 	// OnRefusal is called for each response that asks for a retry, before the wait. It may be nil, and must be safe for
 	// concurrent use.
 	OnRefusal func(Refusal)
+	// OnResult is like OnRefusal, for each result of a run as it arrives, even if an earlier request is unfinished.
+	OnResult func(Result)
 
 	// Concurrency is the maximum number of requests in flight during a run. The default is 1.
 	Concurrency int

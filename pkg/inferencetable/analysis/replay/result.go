@@ -54,9 +54,12 @@ type Result struct {
 	budgetErr error
 }
 
-// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay.
+// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay. Plain text
+// or an empty body from an unknown API may be no answer.
 func IsRecovered(recorded, replayed *table.Exchange) bool {
-	return replayed.Outcome == OutcomeNew && recorded.HasFailed() && !recorded.IsCancelled()
+	isNew := replayed.Outcome == OutcomeNew && recorded.HasFailed() && !recorded.IsCancelled()
+	isTable := strings.HasPrefix(replayed.ResponseType, "text/csv")
+	return isNew && responseForm(replayed) != formEmpty && (isTable || responseForm(replayed) != formText)
 }
 
 // Failure is the reason why a request has no usable response.

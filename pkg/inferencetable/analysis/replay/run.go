@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -75,7 +76,7 @@ type run struct {
 }
 
 // Run replays exchanges concurrently, and yields the results in the same order. If exchanges yields an error or ctx is
-// done, the sequence ends with that error, so a partial run never looks complete.
+// done, the results that have arrived are followed by that error, so a partial run never looks complete.
 //
 // exchanges is read in another goroutine, which has ended when the loop over the results ends.
 func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange, error]) iter.Seq2[Result, error] {
@@ -96,6 +97,13 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			goroutines.Go(func() {
 				for next := range state.work {
 					next.result = r.Send(ctx, next.recorded)
+					// A request that was canceled is not a failure of the model.
+					if ctx.Err() != nil && (next.result.Failure != nil || next.result.EvaluationError != nil) {
+						return
+					}
+					if r.options.OnResult != nil {
+						r.options.OnResult(next.result)
+					}
 					exceedsWeight := next.exceedsWeight()
 					close(next.done)
 					// Wait until an oversized result is consumed, so that such results cannot pile up behind a slow request.
@@ -119,11 +127,10 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			select {
 			case <-next.done:
 			case <-ctx.Done():
+				goroutines.Wait()
 			}
-			// A request that was canceled is not a failure of the model.
-			if err := ctx.Err(); err != nil {
-				yield(Result{}, err)
-				return
+			if !next.isDone() {
+				continue
 			}
 			if err := next.result.budgetErr; err != nil {
 				yield(Result{}, err)
@@ -136,8 +143,8 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			next.reservation.Release()
 			close(next.consumed)
 		}
-		if dispatchErr != nil {
-			yield(Result{}, dispatchErr)
+		if err := cmp.Or(ctx.Err(), dispatchErr); err != nil {
+			yield(Result{}, err)
 		}
 	}
 }

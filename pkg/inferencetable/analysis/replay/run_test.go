@@ -194,3 +194,33 @@ func TestLeavingARunStopsItsRequestsAndItsSource(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelKeepsTheResultsBehindASlowRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(10*time.Second, cancel)
+		var arrived atomic.Int32
+		options := Options{Concurrency: 3, OnResult: func(Result) { arrived.Add(1) }}
+		time.AfterFunc(5*time.Second, func() {
+			if got := arrived.Load(); got != 3 {
+				t.Errorf("%d results were announced before the cancellation, want 3", got)
+			}
+		})
+		var exchanges []*table.Exchange
+		for _, delay := range []string{"1m", "2s", "1s", "1m", "0s", "1m", "0s"} {
+			exchanges = append(exchanges, newExchange("/", delay, "1"))
+		}
+
+		var got []string
+		for result, err := range newInMemoryReplayer(t, options, respondAfterDelay).Run(ctx, sequenceOf(exchanges...)) {
+			if err != nil {
+				got = append(got, err.Error())
+			} else {
+				got = append(got, result.Recorded.Request)
+			}
+		}
+		if want := []string{"2s", "1s", "0s", ctx.Err().Error()}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}

@@ -51,7 +51,9 @@ func failIfUnusable(recorded, replayed *table.Exchange) *Failure {
 	var isUnusable bool
 	switch {
 	case recorded.HasFailed():
-		isUnusable = now == formPage // An error does not show what an answer looks like.
+		// An error does not show what an answer looks like, but a known API does.
+		isKnown := payload.ForPath(replayed.Path).Family() == payload.FamilyPredictive && replayed.Status == http.StatusOK
+		isUnusable = now == formPage || (isKnown && (now == formEmpty || now == formText))
 	case recorded.ResponseBytes == nil, *recorded.ResponseBytes == 0, before == formEmpty, before == now:
 	case now == formText:
 		isUnusable = before == formJSON && replayed.Decoder().Family() != payload.FamilyLLM

@@ -83,3 +83,27 @@ func TestTokensCompareTheSameRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestNonAnswerIsNeverRecovered(t *testing.T) {
+	const known, own = "/v1/models/m:predict", "/own"
+	for _, tc := range []struct {
+		path, response, wantOutcome string
+		isRecovered                 bool
+	}{
+		{known, "", OutcomeFailedBefore, false},
+		{known, "Service is starting", OutcomeFailedBefore, false},
+		{"/v2/models/m/infer", "Service is starting", OutcomeFailedBefore, false},
+		{known, `{"predictions":[1]}`, OutcomeNew, true},
+		{own, "", OutcomeNew, false},
+		{own, "Service is starting", OutcomeNew, false},
+		{own, `{"label":"cat"}`, OutcomeNew, true},
+		{own, "0.5", OutcomeNew, true},
+	} {
+		recorded := newExchange(tc.path, `{"instances":[[1]]}`, `{"error":"out of memory"}`)
+		recorded.Status, recorded.Failed = 500, new(true)
+		replayed := newInMemoryReplayer(t, Options{}, respondWith(tc.response)).Send(t.Context(), recorded).Replayed
+		if got := IsRecovered(recorded, replayed); got != tc.isRecovered || replayed.Outcome != tc.wantOutcome {
+			t.Errorf("%+v: got %q and recovered = %t", tc, replayed.Outcome, got)
+		}
+	}
+}

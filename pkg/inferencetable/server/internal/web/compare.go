@@ -39,6 +39,8 @@ type compareFormView struct {
 	// Selected is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
 	Selected int
 	HasMore  bool
+	// Keys make the form send the exchanges that it has counted, and no later ones.
+	Keys map[table.Key]bool
 	// Sendable counts those that can be replayed, and Skipped the others by reason. OnUnknownPaths is the part of
 	// Sendable that is sent only if the user selects its paths.
 	Sendable, OnUnknownPaths int
@@ -73,6 +75,7 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 		Unsampled: unsampled.Exchanges,
 		Back:      link{Label: "All requests", URL: r.filter.url("/")},
 		Selected:  latest.count,
+		Keys:      latest.keys,
 		Skipped:   make(map[string]int),
 		HasMore:   latest.hasMore,
 		Command:   filterCommand(r, "replay"),
@@ -166,6 +169,9 @@ func selectLatest(r *request) (latestExchanges, error) {
 		if latest.count == maxComparedRequests {
 			latest.hasMore = true
 			break
+		}
+		if shown := r.PostForm["key"]; shown != nil && !slices.Contains(shown, x.Key().String()) {
+			continue
 		}
 		if latest.count == 0 {
 			latest.filter.Until = (x.Time + 1).Time()

@@ -44,8 +44,9 @@ type replayJob struct {
 	report    replay.ReportBuilder
 	// selection describes the exchanges. It is nil for a single request.
 	selection *replaySelection
-	// onProgress is called concurrently: with nil after each result, and with the cause before each wait. It may be nil.
-	onProgress func(*replay.Refusal)
+	// onRefusal and onResult are those of [replay.Options].
+	onRefusal func(replay.Refusal)
+	onResult  func(replay.Result)
 }
 
 // runReplay runs a job, saves its results, and returns the replay's name. If it ends early, it saves the results so
@@ -56,7 +57,8 @@ func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string,
 		Comparer:        replay.DefaultComparer(),
 		Concurrency:     maxConcurrency,
 		KeepConcurrency: true,
-		OnRefusal:       func(refusal replay.Refusal) { job.notify(&refusal) },
+		OnRefusal:       job.onRefusal,
+		OnResult:        job.onResult,
 	}
 	job.report.Setup = replay.NewSetup(options, s.now())
 	name, err := s.replays.SaveReplay(ctx, job.results(ctx, replay.New(options)), func() []byte {
@@ -68,12 +70,6 @@ func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string,
 		saved.SetTargetURL(job.target.URL.String())
 	}
 	return name, err
-}
-
-func (j *replayJob) notify(refusal *replay.Refusal) {
-	if j.onProgress != nil {
-		j.onProgress(refusal)
-	}
 }
 
 func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter.Seq2[*table.Exchange, error] {
@@ -106,7 +102,6 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 				}
 			}
 			j.report.Add(result)
-			j.notify(nil)
 			if !yield(result.Replayed, nil) {
 				return
 			}
@@ -134,8 +129,10 @@ func (s *Server) newReplayProblem(r *request, err error) replayProblem {
 }
 
 type replayProgressView struct {
-	// Done includes Skipped.
-	Done, Skipped, Total int
+	// Done includes Skipped and Failed.
+	Done, Skipped, Failed, Total int
+	// HasResults is true once the model has responded. Until then, a cancelled replay is not saved.
+	HasResults bool
 	// Wait says why a request waits, if one does.
 	Wait string
 }
@@ -160,22 +157,29 @@ func (s *operatorServer) streamReplay(
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the progress back.
 	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
-	send(func() { s.write(w, "replay-start", replayProgressView{Total: total}) })
-	var (
-		wait    string
-		waitEnd time.Time
-	)
-	job.onProgress = func(refusal *replay.Refusal) {
+	progress := replayProgressView{Total: total}
+	send(func() { s.write(w, "replay-start", progress) })
+	var waitEnd time.Time
+	job.onRefusal = func(refusal replay.Refusal) {
+		send(func() {
+			if refusal.GiveUpReason == "" {
+				progress.Wait, waitEnd = refusal.String(), s.now().Add(refusal.Delay)
+				s.write(w, "replay-progress", progress)
+			}
+		})
+	}
+	job.onResult = func(result replay.Result) {
 		send(func() {
 			// Other requests can finish during a wait.
-			if refusal != nil && refusal.GiveUpReason == "" {
-				wait, waitEnd = refusal.String(), s.now().Add(refusal.Delay)
-			} else if !s.now().Before(waitEnd) {
-				wait = ""
+			if !s.now().Before(waitEnd) {
+				progress.Wait = ""
 			}
-			summary := job.report.Summary()
-			skipped := sumCounts(summary.Skipped)
-			progress := replayProgressView{Done: summary.Requests + skipped, Skipped: skipped, Total: total, Wait: wait}
+			skipped := sumCounts(job.report.Summary().Skipped)
+			progress.Done, progress.Skipped = progress.Done+1+skipped-progress.Skipped, skipped
+			if result.Failure != nil {
+				progress.Failed++
+			}
+			progress.HasResults = progress.HasResults || result.Failure == nil || !result.Failure.IsUnanswered
 			s.write(w, "replay-progress", progress)
 		})
 	}

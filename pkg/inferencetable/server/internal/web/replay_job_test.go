@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -87,8 +88,8 @@ func TestReplayStopsAtAModelThatTakesNoConnection(t *testing.T) {
 	model := httptest.NewServer(nil)
 	model.Close()
 	progress := newClient(t, newStore(newNamedChats(20)...)).submit("/compare", url.Values{"url": {model.URL}})
-	progress.assertContains("that the model is running", "2 of 20")
-	progress.assertLacks("3 of 20")
+	progress.assertContains("that the model is running", "3 of 20", "3 failed")
+	progress.assertLacks("data-has-results")
 }
 
 func TestReplaySaysWhatItSelectsAndSkips(t *testing.T) {
@@ -163,4 +164,22 @@ func TestCompareOffersTheRequestsWithSampledBodies(t *testing.T) {
 	c := newClient(t, store)
 	c.get("/compare?since=all").assertContains("Sends 2 recorded requests", "leaves out 1,198 requests whose bodies")
 	c.get(pathOf(store.rows[2])).assertContains("keeps only a sample of the bodies")
+}
+
+func TestCompareSendsOnlyTheRequestsOfItsForm(t *testing.T) {
+	rows := newNamedChats(7)
+	store := newStore(rows[1], rows[3])
+	c := newClient(t, store)
+	form := c.get("/compare")
+	form.assertContains("Sends 2 recorded requests")
+	modelURL, requests := startRecorder(t, chatResponse("So"))
+	values := url.Values{"url": {modelURL}}
+	for _, match := range regexp.MustCompile(`name="key" value="([^"]*)"`).FindAllStringSubmatch(form.body, -1) {
+		values.Add("key", match[1])
+	}
+
+	// Some of the later rows began before those of the form.
+	store.rows = rows
+	c.submit("/compare", values).assertContains("2 of 2", "data-has-results")
+	assertEqual(t, "requests", len(requests), 2)
 }

@@ -18,6 +18,7 @@ function setUpSending(form) {
   function setSending(isSending) {
     send.classList.toggle("primary", !isSending);
     send.disabled = isSending;
+    if (document.activeElement === cancel) send.focus();
     send.textContent = isSending ? "Sending…" : "Send";
     runningLine.hidden = !isSending;
   }
@@ -30,8 +31,8 @@ function setUpSending(form) {
   }
 
   function reportEnd(reason) {
-    const progress = [...state.querySelectorAll("progress")].at(-1);
-    if (!progress?.value) return report(`${reason}.`);
+    const progress = [...state.querySelectorAll("[data-has-results] progress")].at(-1);
+    if (!progress) return report(`${reason}.`);
     const link = Object.assign(document.createElement("a"), { href: state.dataset.replays, text: "Replays" });
     report(`${reason} after ${progress.value} of ${progress.max}. Unless the server has stopped, `, link,
       " has the results so far.");
