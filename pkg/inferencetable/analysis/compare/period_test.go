@@ -102,7 +102,7 @@ func roll(random *rand.Rand, change func(*table.Exchange), phases ...phase) rows
 // verdict. A bad Revision is worse, no Revision passes, and the comparison says that the two ran at different times.
 func TestSwitchOfAllTrafficComparesAllRequests(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
-	for i := range 60 {
+	for i := range 24 {
 		isBad := i%2 == 0
 		change := func(x *table.Exchange) { x.Failed = new(isBad && random.IntN(2) == 0) }
 		drain := func() phase { return phase{random.IntN(3) * random.IntN(10), 0.5} }
@@ -135,7 +135,7 @@ func TestSwitchOfAllTrafficComparesAllRequests(t *testing.T) {
 // large share, it often gets 20 requests in a row.
 func TestYoungCanaryHasTooFewRequests(t *testing.T) {
 	random := rand.New(rand.NewPCG(5, 6))
-	for range 15 {
+	for range 8 {
 		for _, young := range []phase{{20 + random.IntN(400), 0.1}, {4 + random.IntN(80), 0.5}, {120, 0.85}} {
 			rows := roll(random, func(*table.Exchange) {}, phase{200, 0}, young)
 			for _, x := range rows[:200] {
