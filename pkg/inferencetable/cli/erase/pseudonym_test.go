@@ -206,8 +206,8 @@ func TestAPINamesMissingKeys(t *testing.T) {
 
 func TestRowsWhoseAttributeWasDroppedWithoutAKeyAreAnonymous(t *testing.T) {
 	key, s := newKeyFile(t, "key"), newShop(t, 1)
-	for id, metadata := range map[string]string{"dropped": `{"unkeyed.customer":"true"}`, "none": "{}"} {
-		s.model.send("request", id, time.Now(), "{}", map[string]string{"annotations": metadata})
+	for id, changed := range map[string]string{"dropped": "customer,data", "none": "data"} {
+		s.model.send("request", id, time.Now(), "{}", map[string]string{"sidenotepseudonyms": changed})
 	}
 	s.gateway.send("request", "hers", time.Now(), "{}", map[string]string{"customer": key.Pseudonym(ada)})
 	erase := "erase --yes customer=" + ada + key.flag
