@@ -293,3 +293,19 @@ func TestLineOfARead(t *testing.T) {
 		Rows: 1, IDs: []string{},
 	})
 }
+
+func TestReplayIsRecordedWithoutItsRow(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	s.send("request", "unrelated", firstRequest)
+	result := func(yield func(*table.Exchange, error) bool) {
+		yield(&table.Exchange{Time: 1, CorrelationID: "gone", Request: firstRequest, Response: firstResponse}, nil)
+	}
+	name, err := s.client.SaveReplay(t.Context(), result, func() []byte { return []byte("{}") })
+	mustSucceed(t, err)
+	for _, path := range []string{"", "/download.json", "/download.html"} {
+		s.getPage("/replay/" + name + path)
+		if lines := s.takeReads(true); len(lines) != 1 || !slices.Equal(lines[0].IDs, []string{"gone"}) {
+			t.Errorf("%q: got %+v, want a line with the ID of the result", path, lines)
+		}
+	}
+}

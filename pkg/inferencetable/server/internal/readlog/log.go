@@ -136,6 +136,11 @@ func Reset(ctx context.Context) {
 	update(ctx, func(rec *record) { rec.reads = reads{} })
 }
 
+// Skip returns a context whose reads are not recorded. It is for rows that the response does not show.
+func Skip(ctx context.Context) context.Context {
+	return context.WithValue(ctx, recordKey{}, nil)
+}
+
 // remember reports whether an item is new to the next line.
 func (r *record) remember(item uint64) (isNew bool) {
 	if r.items == nil {

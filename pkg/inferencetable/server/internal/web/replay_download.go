@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -204,7 +205,7 @@ func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Ent
 		}
 		since := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
 		since.Filter.Since = entries[0].Key.Time.Time()
-		next, stop := iter.Pull2(s.recorded.Select(ctx, since))
+		next, stop := iter.Pull2(s.recorded.Select(readlog.Skip(ctx), since))
 		defer stop()
 
 		var recorded *table.Exchange
@@ -222,6 +223,7 @@ func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Ent
 				return
 			}
 
+			readlog.Add(ctx, replayed)
 			pair := resultPair{replayed: replayed}
 			if recorded != nil && recorded.Key() == replayed.Key() {
 				pair.recorded = recorded

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -246,6 +247,7 @@ func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBo
 	if err != nil {
 		return resultPair{}, err
 	}
+	readlog.Add(ctx, replayed) // It has the input even if the recorded row is gone.
 	memory := membudget.NewScope(ctx)
 	defer memory.Release()
 	if err := memory.Reserve(ctx, replay.ResponseCopies*int64(len(replayed.ResponseBody().Data))); err != nil {
