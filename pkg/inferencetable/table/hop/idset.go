@@ -6,10 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package hop
 
 import (
-	"cmp"
 	"context"
 	"hash/maphash"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
@@ -27,7 +25,9 @@ var (
 
 // IDSet answers [table.AggregateQuery.ChecksIDs]. It holds the IDs that could link some rows, each with its origin.
 type IDSet struct {
-	entries []idEntry
+	parts [][]idEntry
+	// size is the capacity of all parts.
+	size int
 }
 
 // idEntry holds hashes. If those of two IDs collide, the IDs look shared, which only costs the full search.
@@ -53,34 +53,42 @@ func ScanIDs(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*ID
 			return nil, err
 		}
 	}
-	ids := &IDSet{entries: make([]idEntry, 0, len(rows))}
+	entries := make([]idEntry, 0, len(rows))
 	for _, name := range idColumns {
 		err := rowset.ScanIndexed(ctx, set, table.MustColumn(name), rows, func(i int, value table.Value) {
-			ids.entries = append(ids.entries, idEntry{id: maphash.String(idSeed, value.Text), origin: origins[i]})
+			entries = append(entries, idEntry{id: maphash.String(idSeed, value.Text), origin: origins[i]})
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	return ids, nil
+	return &IDSet{parts: [][]idEntry{entries}, size: cap(entries)}, nil
 }
 
-// Merge adds the IDs of other rows.
+// Merge adds the IDs of other rows, and shares their memory.
 func (s *IDSet) Merge(other *IDSet) {
-	s.entries = append(s.entries, other.entries...)
+	s.parts, s.size = append(s.parts, other.parts...), s.size+other.size
 }
 
 // SizeBytes returns the memory of the set.
 func (s *IDSet) SizeBytes() int {
-	return cap(s.entries) * idEntryBytes
+	return s.size * idEntryBytes
 }
 
-// IsShared reports whether two origins have an ID in common. It reorders the set.
+// IsShared reports whether two origins have an ID in common.
 func (s *IDSet) IsShared() bool {
-	slices.SortFunc(s.entries, func(a, b idEntry) int { return cmp.Compare(a.id, b.id) })
-	for i := 1; i < len(s.entries); i++ {
-		if a, b := s.entries[i-1], s.entries[i]; a.id == b.id && a.origin != b.origin {
-			return true
+	// The IDs are hashes already, so they can index a table with linear probing.
+	slots := make([]idEntry, s.size*3/2+1)
+	for _, part := range s.parts {
+		for _, entry := range part {
+			i := entry.id % uint64(len(slots))
+			for slots[i].id != 0 && slots[i].id != entry.id {
+				i = (i + 1) % uint64(len(slots))
+			}
+			if slots[i].id != 0 && slots[i] != entry {
+				return true
+			}
+			slots[i] = entry
 		}
 	}
 	return false

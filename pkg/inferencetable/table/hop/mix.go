@@ -27,7 +27,7 @@ const (
 	// MaxLinkedRows is the size up to which [FindMix] reads a whole selection if the samples have no repeat.
 	MaxLinkedRows = 10_000
 	// maxCheckedRows is the size up to which it first asks the table whether any ID is shared.
-	maxCheckedRows = 200_000
+	maxCheckedRows = 2_000_000
 
 	day = 24 * time.Hour
 )
