@@ -197,14 +197,14 @@ spec:
                     type: integer
                   metadata:
                     description: 'Metadata lists CloudEvents attributes to add to
-                      every event. Each value comes from an annotation or a label
-                      of the model or its namespace, a request header, a field of
-                      the request or a literal. Default: none.'
+                      the events. Each value comes from an annotation or a label of
+                      the model or its namespace, a header or a field of the request
+                      or the response, baggage or a literal. Default: none.'
                     items:
                       description: MetadataSource defines one event attribute and
                         the source of its value. Exactly one of annotation, label,
-                        namespaceAnnotation, namespaceLabel, header, field and value
-                        must be set.
+                        namespaceAnnotation, namespaceLabel, header, field, baggage,
+                        responseHeader, responseField and value must be set.
                       properties:
                         annotation:
                           description: Annotation is the key of an annotation on the
@@ -214,6 +214,11 @@ spec:
                           description: Attribute is the name of the CloudEvents attribute.
                             It must match ^[a-z][a-z0-9]{0,19}$ and must not be reserved
                             by CloudEvents, Knative or Sidenote. Required.
+                          type: string
+                        baggage:
+                          description: Baggage is the case-sensitive key of a member
+                            of the request's W3C baggage header. Its value is percent-decoded,
+                            and follows the rules of header.
                           type: string
                         field:
                           description: Field is the dotted path of a string, number
@@ -247,6 +252,24 @@ spec:
                           description: NamespaceLabel is the key of a label on the
                             model's namespace. A changed value reaches every Revision.
                           type: string
+                        responseField:
+                          description: ResponseField is like field, for a JSON response
+                            or the merged form of an LLM's stream. The request event
+                            lacks the attribute. It can be used with the mode response.
+                          type: string
+                        responseHeader:
+                          description: ResponseHeader is like header, for a header
+                            or a trailer of the response. The request event lacks
+                            the attribute.
+                          type: string
+                        scale:
+                          description: Scale multiplies a number from a header, a
+                            field or baggage, and rounds it, because a Trigger compares
+                            only integers of 32 bits. A value that is no number, or
+                            does not fit, is listed in omittedattributes.
+                          format: int32
+                          minimum: 1
+                          type: integer
                         value:
                           description: 'Value is a literal value: a single line of
                             at most 1 KiB.'
@@ -341,6 +364,17 @@ spec:
                       patterns:
                         description: Patterns lists regular expressions in RE2 syntax,
                           each as NAME=REGEXP. A match becomes <NAME>.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      pseudonyms:
+                        description: Pseudonyms lists attributes that come from a
+                          request, such as userid and sessionid. Keyed pseudonyms
+                          replace their values, and their fields in bodies. The key
+                          is the entry "key" of the Secret sidenote-pseudonyms in
+                          the model's namespace, which is mounted with the next Revision.
+                          Without a key, the attributes are dropped.
                         items:
                           type: string
                         type: array
@@ -557,11 +591,12 @@ spec:
                   a few at a time, and waits for them to become ready; status.newRevisions
                   previews which Knative Services are affected. Switching back to
                   OnNextChange pauses the rollout. The same applies to replacing a
-                  sidecar that lacks the current root key or the token for the sink.
-                  Always does what Now does, and also replaces a sidecar whose image
-                  is outdated, as after an upgrade of Sidenote. A Knative Service
-                  that KServe owns always waits for its next change. A binding that
-                  amends cannot have this field. Defaults to OnNextChange.
+                  sidecar that lacks the current root key, the token for the sink
+                  or the mount of the key for pseudonyms. Always does what Now does,
+                  and also replaces a sidecar whose image is outdated, as after an
+                  upgrade of Sidenote. A Knative Service that KServe owns always waits
+                  for its next change. A binding that amends cannot have this field.
+                  Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now

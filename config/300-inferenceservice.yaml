@@ -1004,14 +1004,16 @@ spec:
                         type: integer
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
-                          to every event. Each value comes from an annotation or a
-                          label of the model or its namespace, a request header, a
-                          field of the request or a literal. Default: none.'
+                          to the events. Each value comes from an annotation or a
+                          label of the model or its namespace, a header or a field
+                          of the request or the response, baggage or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, namespaceAnnotation, namespaceLabel, header, field
-                            and value must be set.
+                            label, namespaceAnnotation, namespaceLabel, header, field,
+                            baggage, responseHeader, responseField and value must
+                            be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -1022,6 +1024,11 @@ spec:
                                 attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
+                              type: string
+                            baggage:
+                              description: Baggage is the case-sensitive key of a
+                                member of the request's W3C baggage header. Its value
+                                is percent-decoded, and follows the rules of header.
                               type: string
                             field:
                               description: Field is the dotted path of a string, number
@@ -1057,6 +1064,25 @@ spec:
                                 the model's namespace. A changed value reaches every
                                 Revision.
                               type: string
+                            responseField:
+                              description: ResponseField is like field, for a JSON
+                                response or the merged form of an LLM's stream. The
+                                request event lacks the attribute. It can be used
+                                with the mode response.
+                              type: string
+                            responseHeader:
+                              description: ResponseHeader is like header, for a header
+                                or a trailer of the response. The request event lacks
+                                the attribute.
+                              type: string
+                            scale:
+                              description: Scale multiplies a number from a header,
+                                a field or baggage, and rounds it, because a Trigger
+                                compares only integers of 32 bits. A value that is
+                                no number, or does not fit, is listed in omittedattributes.
+                              format: int32
+                              minimum: 1
+                              type: integer
                             value:
                               description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
@@ -1152,6 +1178,17 @@ spec:
                           patterns:
                             description: Patterns lists regular expressions in RE2
                               syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          pseudonyms:
+                            description: Pseudonyms lists attributes that come from
+                              a request, such as userid and sessionid. Keyed pseudonyms
+                              replace their values, and their fields in bodies. The
+                              key is the entry "key" of the Secret sidenote-pseudonyms
+                              in the model's namespace, which is mounted with the
+                              next Revision. Without a key, the attributes are dropped.
                             items:
                               type: string
                             type: array
@@ -3684,14 +3721,16 @@ spec:
                         type: integer
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
-                          to every event. Each value comes from an annotation or a
-                          label of the model or its namespace, a request header, a
-                          field of the request or a literal. Default: none.'
+                          to the events. Each value comes from an annotation or a
+                          label of the model or its namespace, a header or a field
+                          of the request or the response, baggage or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, namespaceAnnotation, namespaceLabel, header, field
-                            and value must be set.
+                            label, namespaceAnnotation, namespaceLabel, header, field,
+                            baggage, responseHeader, responseField and value must
+                            be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -3702,6 +3741,11 @@ spec:
                                 attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
+                              type: string
+                            baggage:
+                              description: Baggage is the case-sensitive key of a
+                                member of the request's W3C baggage header. Its value
+                                is percent-decoded, and follows the rules of header.
                               type: string
                             field:
                               description: Field is the dotted path of a string, number
@@ -3737,6 +3781,25 @@ spec:
                                 the model's namespace. A changed value reaches every
                                 Revision.
                               type: string
+                            responseField:
+                              description: ResponseField is like field, for a JSON
+                                response or the merged form of an LLM's stream. The
+                                request event lacks the attribute. It can be used
+                                with the mode response.
+                              type: string
+                            responseHeader:
+                              description: ResponseHeader is like header, for a header
+                                or a trailer of the response. The request event lacks
+                                the attribute.
+                              type: string
+                            scale:
+                              description: Scale multiplies a number from a header,
+                                a field or baggage, and rounds it, because a Trigger
+                                compares only integers of 32 bits. A value that is
+                                no number, or does not fit, is listed in omittedattributes.
+                              format: int32
+                              minimum: 1
+                              type: integer
                             value:
                               description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
@@ -3832,6 +3895,17 @@ spec:
                           patterns:
                             description: Patterns lists regular expressions in RE2
                               syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          pseudonyms:
+                            description: Pseudonyms lists attributes that come from
+                              a request, such as userid and sessionid. Keyed pseudonyms
+                              replace their values, and their fields in bodies. The
+                              key is the entry "key" of the Secret sidenote-pseudonyms
+                              in the model's namespace, which is mounted with the
+                              next Revision. Without a key, the attributes are dropped.
                             items:
                               type: string
                             type: array
@@ -6032,14 +6106,16 @@ spec:
                         type: integer
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
-                          to every event. Each value comes from an annotation or a
-                          label of the model or its namespace, a request header, a
-                          field of the request or a literal. Default: none.'
+                          to the events. Each value comes from an annotation or a
+                          label of the model or its namespace, a header or a field
+                          of the request or the response, baggage or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, namespaceAnnotation, namespaceLabel, header, field
-                            and value must be set.
+                            label, namespaceAnnotation, namespaceLabel, header, field,
+                            baggage, responseHeader, responseField and value must
+                            be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -6050,6 +6126,11 @@ spec:
                                 attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
+                              type: string
+                            baggage:
+                              description: Baggage is the case-sensitive key of a
+                                member of the request's W3C baggage header. Its value
+                                is percent-decoded, and follows the rules of header.
                               type: string
                             field:
                               description: Field is the dotted path of a string, number
@@ -6085,6 +6166,25 @@ spec:
                                 the model's namespace. A changed value reaches every
                                 Revision.
                               type: string
+                            responseField:
+                              description: ResponseField is like field, for a JSON
+                                response or the merged form of an LLM's stream. The
+                                request event lacks the attribute. It can be used
+                                with the mode response.
+                              type: string
+                            responseHeader:
+                              description: ResponseHeader is like header, for a header
+                                or a trailer of the response. The request event lacks
+                                the attribute.
+                              type: string
+                            scale:
+                              description: Scale multiplies a number from a header,
+                                a field or baggage, and rounds it, because a Trigger
+                                compares only integers of 32 bits. A value that is
+                                no number, or does not fit, is listed in omittedattributes.
+                              format: int32
+                              minimum: 1
+                              type: integer
                             value:
                               description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
@@ -6180,6 +6280,17 @@ spec:
                           patterns:
                             description: Patterns lists regular expressions in RE2
                               syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          pseudonyms:
+                            description: Pseudonyms lists attributes that come from
+                              a request, such as userid and sessionid. Keyed pseudonyms
+                              replace their values, and their fields in bodies. The
+                              key is the entry "key" of the Secret sidenote-pseudonyms
+                              in the model's namespace, which is mounted with the
+                              next Revision. Without a key, the attributes are dropped.
                             items:
                               type: string
                             type: array
@@ -6814,8 +6925,9 @@ spec:
                           x-kubernetes-list-type: atomic
                         requestAttributes:
                           description: RequestAttributes lists the names of the metadata
-                            attributes that are read from a header or a field, if
-                            a request has it. Fields are not read if payload is None.
+                            attributes that are read from a header, a field or baggage,
+                            if an exchange has it. Fields are not read if payload
+                            is None.
                           items:
                             type: string
                           type: array
@@ -7043,8 +7155,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   requestAttributes:
                     description: RequestAttributes lists the names of the metadata
-                      attributes that are read from a header or a field, if a request
-                      has it. Fields are not read if payload is None.
+                      attributes that are read from a header, a field or baggage,
+                      if an exchange has it. Fields are not read if payload is None.
                     items:
                       type: string
                     type: array
