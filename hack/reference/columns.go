@@ -31,9 +31,8 @@ var sqlTypes = map[table.Type]string{
 
 func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
-		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
-		"all use these names. JSON omits NULL, and false in a column that is never NULL. " +
-		"See the guide for [example queries](export.md#sql). " +
+		"Each row is one exchange. [SQL queries](export.md#sql) and `sidenote find -o json` " +
+		"use these names. JSON omits NULL, and false in a column that is never NULL. " +
 		"The ID is the column's Iceberg field ID. " +
 		"A [text search](search.md#full-text-search), and so an erasure by text, " +
 		"reads the columns that are marked as searched.\n\n")
@@ -53,7 +52,7 @@ func renderTableColumns(out *bytes.Buffer) error {
 		if !ok {
 			return fmt.Errorf("the doc comment of table.Exchange.%s must start with %q", name, prefix)
 		}
-		description = strings.ToUpper(description[:1]) + description[1:]
+		description = capitalize(description)
 
 		sqlType, ok := sqlTypes[column.Type]
 		if !ok {

@@ -26,6 +26,8 @@ const loggerPath = "spec.predictor.logger"
 
 // standardTypes names the types that Knative and Kubernetes document, by the path of a field that has one.
 var standardTypes = map[string]string{
+	"resources":                   "Kubernetes ResourceRequirements",
+	"sink.ref":                    "a Knative KReference",
 	"spec.subject.selector":       "a Kubernetes LabelSelector",
 	"status.address":              "a Knative Addressable",
 	"status.components{}.traffic": "a Knative TrafficTarget",
@@ -33,11 +35,17 @@ var standardTypes = map[string]string{
 	"status.sink":                 "a Knative Addressable",
 }
 
+// knativeDescriptions replaces the comments of the fields that Knative's Status contributes.
+var knativeDescriptions = map[string]string{
+	"status.annotations": "The controller's own state.",
+	"status.conditions":  "See [the conditions](conditions.md).",
+}
+
 func renderInferenceServiceFields(out *bytes.Buffer) error {
 	out.WriteString("# Logger and InferenceService fields\n\n" +
 		"[A binding](loggerbinding.md) has the logger in `spec.logger`, and Sidenote's InferenceService in `" +
-		loggerPath + "`. `kubectl explain` shows the same descriptions. " +
-		"In a binding, `sink.ref.namespace` defaults to the namespace of the bound service.\n\n")
+		loggerPath + "`. `kubectl explain` says more about the status. " +
+		"`sink.ref.namespace` defaults to the model's namespace.\n\n")
 	fields, err := readFields("config/300-inferenceservice.yaml")
 	if err != nil {
 		return err
@@ -53,17 +61,16 @@ func renderInferenceServiceFields(out *bytes.Buffer) error {
 	fieldTable(loggerFields).writeTo(out)
 
 	out.WriteString("\n## InferenceService\n\n" +
-		"This is Sidenote's InferenceService, not KServe's. " +
-		"`spec.predictor` also accepts the Pod fields that Knative Serving supports.\n\n")
+		"In Sidenote's InferenceService, `spec.predictor` also accepts the Pod fields that Knative Serving supports.\n\n")
 	fieldTable(withoutChildren(fields, loggerPath, "spec.transformer", "spec.explainer")).writeTo(out)
 	return nil
 }
 
 func renderBindingFields(out *bytes.Buffer) error {
 	out.WriteString("# LoggerBinding and ClusterLoggerBinding fields\n\n" +
-		"`kubectl explain loggerbinding.spec` shows the same descriptions. " +
-		"Another page has the fields of [`spec.logger`](fields.md#logger) and " +
-		"[`problems`](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
+		"`kubectl explain loggerbinding.status` says more about the status. " +
+		"See also the fields of [`spec.logger`](fields.md#logger) and " +
+		"[`problems`](fields.md#inferenceservice).\n\n" +
 		"## LoggerBinding\n\n")
 	fields, err := readFields("config/300-loggerbinding.yaml")
 	if err != nil {
@@ -88,6 +95,23 @@ func renderBindingFields(out *bytes.Buffer) error {
 type field struct {
 	path   string
 	schema apiextensionsv1.JSONSchemaProps
+}
+
+// description returns the field's doc comment without the Go name with which it begins. Nobody sets a field of the
+// status, so its first sentence is enough.
+func (f field) description() string {
+	if text, ok := knativeDescriptions[f.path]; ok {
+		return text
+	}
+	text := f.schema.Description
+	name := f.path[strings.LastIndex(f.path, ".")+1:]
+	if first, rest, _ := strings.Cut(text, " "); strings.EqualFold(first, name) {
+		text = capitalize(strings.TrimPrefix(strings.TrimPrefix(rest, "is "), "are "))
+	}
+	if first, _, hasMore := strings.Cut(text, ". "); hasMore && strings.HasPrefix(f.path, "status.") {
+		return first + "."
+	}
+	return text
 }
 
 // children returns the fields of an object, or of each object in a list or a map, and the path that precedes them.
@@ -157,7 +181,7 @@ func fieldTable(fields []field) markdownTable {
 		if f.schema.XIntOrString {
 			fieldType = "quantity"
 		}
-		description := escapeMarkup(f.schema.Description)
+		description := escapeMarkup(f.description())
 		prefix, properties := f.children()
 		if standardType, ok := standardTypes[f.path]; ok {
 			names := strings.Join(slices.Sorted(maps.Keys(properties)), "`, `")

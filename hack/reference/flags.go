@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,14 +20,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
+// referenceParagraph matches the paragraphs of a command's help that the page repeats: the exit statuses, and the file
+// formats of its flags. The guides cover the rest.
+var referenceParagraph = regexp.MustCompile(`^(The exit status|Exit status|The command exits|--)`)
+
 func renderAgentFlags(out *bytes.Buffer) error {
 	out.WriteString("# Sidecar flags\n\n" +
-		"You need these flags only to run the sidecar yourself, " +
-		"as in [a plain Deployment](../install/deployment.md).\n\n" +
-		"The sidecar never refuses to start because of an invalid flag. It logs the error, counts it in " +
+		"These flags are for a sidecar that you [run yourself](../install/deployment.md).\n\n" +
+		"For an invalid flag, the sidecar logs an error, counts it in " +
 		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own table](pod.md#settings).\n\n" +
 		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n" +
-		"With `--version` as its only argument, it prints its version. Each line of its log has the version too.\n\n")
+		"`--version` by itself prints its version.\n\n")
 
 	flags := pflag.NewFlagSet("agent", pflag.ContinueOnError)
 	flags.AddGoFlagSet(agentconfig.FlagSet())
@@ -36,42 +40,32 @@ func renderAgentFlags(out *bytes.Buffer) error {
 
 func renderCLI(out *bytes.Buffer) error {
 	out.WriteString("# The sidenote CLI\n\n" +
-		"`sidenote COMMAND --help` prints the same text as this page, with examples. " +
-		"The guides to [troubleshooting](../guides/check.md) and [the inference table](../table/README.md) " +
-		"show the commands in use.\n\n" +
+		"This page lists the flags. `sidenote COMMAND --help` also explains the command, with examples.\n\n" +
 		"Every command exits with one of these statuses:\n\n" +
 		"| Status | Meaning |\n|---|---|\n" +
 		"| 0 | It did all its work, and found nothing. `find` exits with 0 even if no request matches |\n" +
-		"| 1 | It ran and found something, such as an exceeded limit, an unreadable file, remains after an erasure, " +
-		"or lost events |\n" +
-		"| 2 | It could not run or finish, for example because of an invalid flag or an unreachable server |\n\n" +
+		"| 1 | It found a problem, such as an exceeded limit, an unreadable file or lost events |\n" +
+		"| 2 | It could not run or finish |\n\n" +
 		"The table server's image contains `sidenote-table`, which has the same commands except " +
 		"`check`, `dev`, `list` and `ui`, and none of kubectl's flags. " +
-		"It adds `--bucket`, `--catalog` and `--trino` to `table`, and accepts a bucket URL in `--from`: " +
-		"see [buckets](../table/install.md#store-the-files-in-a-bucket) " +
-		"and [Iceberg catalogs](../table/scale-out.md).\n\n")
+		"It adds `--bucket`, `--catalog` and `--trino` to `table`, " +
+		"and accepts [a bucket URL](../table/install.md#store-the-files-in-a-bucket) in `--from`.\n\n")
 
 	commands := cli.NewCommand("", out, out).Commands()
 	index := markdownTable{{"Command", "Description"}}
 	for _, command := range commands {
-		link := fmt.Sprintf("[%s](#sidenote-%s)", code(command.CommandPath()), command.Name())
+		link := fmt.Sprintf("[%s](#sidenote-%s)", code(command.Name()), command.Name())
 		index = append(index, []string{link, escapeMarkup(command.Short)})
 	}
 	index.writeTo(out)
 
 	shared := sharedFlags(commands)
-	out.WriteString("\n## Shared flags\n\nEach command below says which of these it accepts.\n\n")
+	out.WriteString("\n## Shared flags\n\n" +
+		"See also [how a command chooses its table](../install/README.md#choose-a-table).\n\n")
 	flagTable(shared).writeTo(out)
 
-	users := commandsByParagraph(commands)
-	for _, paragraph := range slices.Sorted(maps.Keys(users)) {
-		if names := users[paragraph]; len(names) > 1 {
-			fmt.Fprintf(out, "\nFor the commands %s:\n\n%s\n", strings.Join(names, ", "), escapeMarkup(paragraph))
-		}
-	}
-
 	for _, command := range commands {
-		renderCommand(out, command, shared, users)
+		renderCommand(out, command, shared)
 	}
 	return nil
 }
@@ -93,25 +87,14 @@ func sharedFlags(commands []*cobra.Command) []flagHelp {
 	return slices.SortedFunc(maps.Keys(counts), func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
 }
 
-// commandsByParagraph maps each paragraph of the help texts to the names of the commands that have it, as inline code.
-func commandsByParagraph(commands []*cobra.Command) map[string][]string {
-	users := make(map[string][]string)
-	for _, command := range commands {
-		for paragraph := range strings.SplitSeq(command.Long, "\n\n") {
-			users[paragraph] = append(users[paragraph], code(command.Name()))
-		}
-	}
-	return users
-}
-
-func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp, users map[string][]string) {
+func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp) {
 	fmt.Fprintf(out, "\n## %s\n\n", command.CommandPath())
 	for paragraph := range strings.SplitSeq(command.Long, "\n\n") {
-		if len(users[paragraph]) == 1 {
+		if referenceParagraph.MatchString(paragraph) {
 			fmt.Fprintf(out, "%s\n\n", escapeMarkup(paragraph))
 		}
 	}
-	fmt.Fprintf(out, "```\n%s\n```\n", command.UseLine())
+	fmt.Fprintf(out, "%s\n", code(command.UseLine()))
 
 	var own []flagHelp
 	var sharedNames []string

@@ -44,3 +44,11 @@ func code(s string) string {
 func escapeMarkup(s string) string {
 	return markupEscaper.Replace(s)
 }
+
+// capitalize puts the first letter of an English sentence into upper case.
+func capitalize(s string) string {
+	if s == "" {
+		return ""
+	}
+	return strings.ToUpper(s[:1]) + s[1:]
+}

@@ -30,20 +30,19 @@ import (
 
 func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("# Metrics\n\n" +
-		"[The guide to monitoring](../guides/check.md#monitoring) explains how to scrape these metrics, " +
-		"and when to act on them. Counters restart at 0 with each container. " +
+		"[The guide to monitoring](../guides/check.md#monitoring) explains how to use these metrics. " +
 		"The table server has [its own metrics](../table/metrics.md).\n\n")
 
 	out.WriteString("## Sidecar\n\n" +
 		"The sidecar serves these at `:9082/metrics`. " +
 		"[Inside queue-proxy](../install/knative.md#differences-from-the-sidecar), " +
-		"they are exported with Knative's request metrics, except for those that are marked as sidecar only. " +
+		"they are among Knative's request metrics. " +
 		"The values of `reason` are listed under [lost events](delivery.md#lost-events), " +
 		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies). " +
 		"The `type` of a [rule](../guides/redact.md#count-what-each-rule-changes) is `field`, `value`, `pattern` or `default`.\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
-		description := escapeMarkup(metric.Help)
+		description := describeMetric(metric.Help)
 		if metric.SidecarOnly {
 			description += " Sidecar only."
 		}
@@ -53,33 +52,32 @@ func renderMetrics(out *bytes.Buffer) error {
 
 	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
 	out.WriteString("\n## Controllers and webhook\n\n" +
-		"These serve Knative's standard metrics at `:9090/metrics`. These are the ones to watch:\n\n")
+		"They serve these, and Knative's other metrics, at `:9090/metrics`. " +
+		"Only the leader reports overruled and unlogged services, and only above 0.\n\n")
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_overruled_services"), "gauge",
-			"Number of Knative Services for which a restriction of a LoggerBinding " +
-				"[is overruled](../guides/bind-services.md#when-a-team-yields), by `binding_namespace` and `binding`. " +
-				"Only the leader reports it, and only above 0."},
+			"Knative Services for which a restriction of a LoggerBinding " +
+				"[is overruled](../guides/bind-services.md#when-a-team-yields), by `binding_namespace` and `binding`."},
 		{code("sidenote_binding_unlogged_services"), "gauge",
-			"Number of Knative Services that a binding selects and does not log, by `binding_namespace`, " +
+			"Knative Services that a binding selects and does not log, by `binding_namespace`, " +
 				"`binding` and [`reason`](../guides/check.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
-				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
-				"and only above 0."},
+				"itself, services that another binding governs, and rollouts in progress."},
 		{code("sidenote_inferenceservice_unlogged_services"), "gauge",
-			"Number of components of one of Sidenote's InferenceServices whose sink is refused, by " +
-				"`inferenceservice_namespace`, `inferenceservice` and `reason`. It is reported only above 0."},
+			"Components of one of Sidenote's InferenceServices whose sink is refused, by " +
+				"`inferenceservice_namespace`, `inferenceservice` and `reason`."},
 		{code("sidenote_outdated_services"), "gauge",
-			"Number of Knative Services that have [an outdated sidecar](../guides/bind-services.md#upgrade-the-sidecars) " +
+			"Knative Services that have [an outdated sidecar](../guides/bind-services.md#upgrade-the-sidecars) " +
 				"in their template, or in a Revision with traffic or a tag. It includes those of InferenceServices, and " +
-				"those that no binding logs any longer. Each replica of the controller reports the same."},
-		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
+				"those that no binding logs any longer. Every replica reports it."},
+		{code("sidenote_reconcile_errors_total"), "counter", "Reconciles that failed with an error."},
 		{code("sidenote_settings_connections_dropped_total"), "counter",
-			"Number of connections that the settings port closed because too many were open."},
+			"Connections that the settings port closed because too many were open."},
 		{code("sidenote_settings_frozen_services"), "gauge",
-			"Number of Knative Services whose sidecars reject new settings because their root key was lost."},
+			"Knative Services whose sidecars reject new settings because their root key was lost."},
 		{code("sidenote_settings_withheld_total"), "counter",
-			"Number of polls refused because the API server did not confirm the cached settings."},
-		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
+			"Polls refused because the API server did not confirm the cached settings."},
+		{code("kn_workqueue_depth"), "gauge", "Objects waiting to be reconciled."},
 		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
 	}.writeTo(out)
 	return nil
@@ -88,8 +86,7 @@ func renderMetrics(out *bytes.Buffer) error {
 func renderTableMetrics(out *bytes.Buffer) error {
 	out.WriteString("# Metrics of the table server\n\n" +
 		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process.\n\n" +
-		"Clients choose model names, so the server limits the cardinality of `sidenote_table_model_*`. " +
-		"It still counts every request, but under the label value `_OTHER` in these cases:\n\n" +
+		"To limit cardinality, `sidenote_table_model_*` has the label value `_OTHER` if:\n\n" +
 		"- The real value is longer than 128 bytes.\n" +
 		"- No request for that model name has succeeded yet.\n" +
 		"- Clients have already requested the same model under five other names.\n" +
@@ -103,15 +100,21 @@ func renderTableMetrics(out *bytes.Buffer) error {
 	for _, family := range families {
 		metricType := strings.ToLower(family.GetType().String())
 		tableRows = append(tableRows,
-			[]string{code(family.GetName()), metricType, labelNames(family), escapeMarkup(family.GetHelp())})
+			[]string{code(family.GetName()), metricType, labelNames(family), describeMetric(family.GetHelp())})
 	}
 	for _, metric := range monitor.ServiceMetrics {
 		labels := code(strings.Join(metric.Labels, "`, `"))
-		tableRows = append(tableRows, []string{code(metric.Name), "gauge", labels, escapeMarkup(metric.Help)})
+		tableRows = append(tableRows, []string{code(metric.Name), "gauge", labels, describeMetric(metric.Help)})
 	}
 	slices.SortFunc(tableRows[1:], slices.Compare)
 	tableRows.writeTo(out)
 	return nil
+}
+
+// describeMetric returns a metric's help without the words that only repeat its type and its label.
+func describeMetric(help string) string {
+	help = strings.TrimPrefix(strings.TrimPrefix(help, "Total number of "), "Number of ")
+	return escapeMarkup(capitalize(strings.Replace(help, ", by reason.", ".", 1)))
 }
 
 // gatherTableMetrics opens an empty table with every option that adds metrics, and returns its metrics sorted by name.
