@@ -53,7 +53,7 @@ func renderMetrics(out *bytes.Buffer) error {
 	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
 	out.WriteString("\n## Controllers and webhook\n\n" +
 		"They serve these, and Knative's other metrics, at `:9090/metrics`. " +
-		"Only the leader reports overruled and unlogged services, and only above 0.\n\n")
+		"Only the leader reports `sidenote_binding_*`. Overruled and unlogged services appear only above 0.\n\n")
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_overruled_services"), "gauge",
