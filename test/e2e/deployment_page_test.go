@@ -40,7 +40,7 @@ func TestStandardDeploymentPage(t *testing.T) {
 	)
 	page = replaceEach(t, page,
 		"team-a", ns.name,
-		"- --bucket=s3://my-bucket?region=eu-central-1", "",
+		`, bucket: "s3://my-bucket?region=eu-central-1"`, "",
 		"kubectl apply -f monitoring.yaml", "test -s monitoring.yaml",
 	)
 
