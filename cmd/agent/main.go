@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"syscall"
 
 	"go.uber.org/zap"
@@ -32,13 +34,6 @@ import (
 )
 
 const (
-	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. The agent lowers
-	// it to 1, and then does the same work in 20% less CPU time (see "make bench SUITE=agent").
-	smallContainerProcs = 2
-	// redactionProcs is the lowest GOMAXPROCS while rules apply. New events and those that already wait are each redacted
-	// by one goroutine. If no other thread is free, the runtime polls the network only every 10 ms.
-	redactionProcs = 3
-
 	// gcPercent lets the heap grow by half between collections, instead of doubling (see "make bench SUITE=pod").
 	gcPercent = 50
 	// ballastBytes keeps a small heap from being collected more often than with the default of 100.
@@ -72,6 +67,11 @@ func main() {
 		return
 	}
 
+	requestedCores, err := strconv.ParseUint(cmp.Or(os.Getenv("SIDENOTE_CPU_REQUEST"), "1"), 10, 16)
+	if err != nil {
+		configErrs = append(configErrs, fmt.Errorf("set SIDENOTE_CPU_REQUEST to a whole number of cores: %w", err))
+	}
+	adjustProcs := followLoad(min(int(requestedCores), runtime.NumCPU()))
 	tuneRuntime(config)
 
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
@@ -83,7 +83,7 @@ func main() {
 		MaxOpenFiles:   maxOpenFiles(),
 		Pod:            event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
 		ReadinessProbe: os.Getenv("SERVING_READINESS_PROBE"),
-		OnSettings:     newProcsAdjuster(),
+		OnSettings:     adjustProcs,
 	})
 
 	// The first signal starts a graceful shutdown. Only Ctrl-C aborts it, because a container runtime may repeat SIGTERM.
@@ -123,36 +123,15 @@ func exitOnError(err error) {
 	}
 }
 
-// tuneRuntime sets GOGC, GOMAXPROCS and the timer slack for a small sidecar container. For the first two, the
-// environment variables take precedence.
+// tuneRuntime sets GOGC, unless the user has, and the timer slack for a small sidecar container.
 func tuneRuntime(config agentconfig.Config) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 		ballast = make([]byte, ballastBytes)
 	}
-	if _, isSet := os.LookupEnv("GOMAXPROCS"); !isSet && runtime.GOMAXPROCS(0) == smallContainerProcs {
-		runtime.GOMAXPROCS(1)
-	}
 	// KServe's batcher would inherit the slack, and send its batches late.
 	if config.NextHop == nil {
 		raiseTimerSlack()
-	}
-}
-
-// newProcsAdjuster returns a function that raises GOMAXPROCS while bodies are redacted, so that no request waits for
-// that, and restores it afterwards. It overrides the environment, because rules arrive without a new Revision. It
-// returns nil if GOMAXPROCS is high enough.
-func newProcsAdjuster() func(redactsBodies bool) {
-	usualProcs := runtime.GOMAXPROCS(0)
-	if usualProcs >= redactionProcs {
-		return nil // The runtime goes on following the CPU limit.
-	}
-	return func(redactsBodies bool) {
-		if redactsBodies {
-			runtime.GOMAXPROCS(redactionProcs)
-		} else {
-			runtime.GOMAXPROCS(usualProcs)
-		}
 	}
 }
 

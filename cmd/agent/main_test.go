@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"runtime"
 	"runtime/debug"
 	"testing"
 
@@ -17,7 +16,6 @@ func TestEnvironmentOverridesGCPercent(t *testing.T) {
 	// The runtime reads GOGC only at its start, so the test sets the value itself.
 	const fromEnvironment = 200
 	defer debug.SetGCPercent(debug.SetGCPercent(fromEnvironment))
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 
 	for variable, want := range map[string]int{"": 50, "200": fromEnvironment} {
 		t.Setenv("GOGC", variable)

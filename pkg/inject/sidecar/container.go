@@ -174,15 +174,10 @@ func isPortEnv(env corev1.EnvVar) bool {
 	return env.Name == portEnvName
 }
 
-// runtimeEnv sets GOMAXPROCS from the CPU request if there is no CPU limit. The Go runtime derives GOMAXPROCS from the
-// CPU limit if there is one, and otherwise from the node's CPU count, which would make the agent's memory and CPU usage
-// depend on the node.
+// runtimeEnv passes the CPU request, rounded up, as the agent's lowest number of threads. GOMAXPROCS would fix that number.
 func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
-	if _, hasCPULimit := resources.Limits[corev1.ResourceCPU]; hasCPULimit {
-		return nil
-	}
-	maxProcs := max(1, resources.Requests.Cpu().Value())
-	return []corev1.EnvVar{{Name: "GOMAXPROCS", Value: strconv.FormatInt(maxProcs, 10)}}
+	cores := max(1, resources.Requests.Cpu().Value())
+	return []corev1.EnvVar{{Name: "SIDENOTE_CPU_REQUEST", Value: strconv.FormatInt(cores, 10)}}
 }
 
 // restrictedSecurityContext satisfies the "restricted" Pod Security Standard, regardless of the user's containers. It

@@ -213,22 +213,22 @@ func TestAgentNeedsNoVolumeByDefault(t *testing.T) {
 	}
 }
 
-func TestAgentGOMAXPROCS(t *testing.T) {
+func TestAgentGetsCPURequest(t *testing.T) {
 	tests := map[string]struct {
 		logger  string
 		wantEnv map[string]string
 	}{
 		"default resources": {
 			logger:  `{}`,
-			wantEnv: map[string]string{"GOMAXPROCS": "1"},
+			wantEnv: map[string]string{"SIDENOTE_CPU_REQUEST": "1"},
 		},
 		"CPU limit": {
 			logger:  `resources: {limits: {memory: 1Gi, cpu: 800m}}`,
-			wantEnv: map[string]string{},
+			wantEnv: map[string]string{"SIDENOTE_CPU_REQUEST": "1"},
 		},
-		"memory limit only": {
-			logger:  `resources: {limits: {memory: 1Gi}}`,
-			wantEnv: map[string]string{"GOMAXPROCS": "1"},
+		"large request": {
+			logger:  `resources: {requests: {cpu: 2100m}}`,
+			wantEnv: map[string]string{"SIDENOTE_CPU_REQUEST": "3"},
 		},
 	}
 	for name, test := range tests {
@@ -246,6 +246,18 @@ func TestAgentGOMAXPROCS(t *testing.T) {
 				t.Errorf("unexpected agent environment (-want, +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestUpdateKeepsEnvironmentOfEarlierRelease(t *testing.T) {
+	cluster, logger := newTestCluster(t, "agent", nil), new(v1beta1.LoggerSpec)
+	manifest := cluster.newService(t, minimalTemplate)
+	stored := cluster.mustInject(t, manifest, logger)
+	agentContainer(&stored.Spec.Template).Env = []corev1.EnvVar{{Name: "GOMAXPROCS", Value: "1"}}
+
+	for name, incoming := range map[string]*servingv1.Service{"the manifest": manifest, "the stored service": stored} {
+		admitted := cluster.admit(stored, incoming.DeepCopy(), new(newLoggedService(manifest, logger)))
+		assertTemplate(t, "template after applying "+name, &stored.Spec.Template, admitted)
 	}
 }
 

@@ -49,7 +49,7 @@ name: sidenote-agent
 image: ` + AgentImage + `
 readinessProbe: {httpGet: {path: /readyz, port: 9082}}
 ports: [{containerPort: 9081}]
-env: [{name: GOMAXPROCS, value: "1"}]
+env: [{name: SIDENOTE_CPU_REQUEST, value: "1"}]
 resources: {requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 512Mi}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

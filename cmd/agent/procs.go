@@ -1,0 +1,94 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"math"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.uber.org/automaxprocs/maxprocs"
+)
+
+const (
+	// maxLoadProcs is the highest GOMAXPROCS that load alone can cause.
+	maxLoadProcs = 8
+	// redactionProcs is the lowest GOMAXPROCS while rules apply, because redaction can keep two goroutines busy. If no
+	// other thread is free, the runtime polls the network only every 10 ms.
+	redactionProcs = 3
+
+	// Threads are added while they are more than busyShare busy, which is below the two thirds of them that can build
+	// events. One is given back if the others would be less than calmShare busy.
+	busyShare, calmShare = 0.65, 0.55
+	loadInterval         = 500 * time.Millisecond
+)
+
+// nextProcs returns the GOMAXPROCS for a process that has used usedCores with the current one. It keeps the value low,
+// because one thread does the same work in 20% less CPU time than two. If the bounds conflict, minProcs wins.
+func nextProcs(current int, usedCores float64, minProcs, maxProcs int) int {
+	next := current
+	switch {
+	case usedCores > busyShare*float64(current):
+		next *= 2
+	case usedCores < calmShare*float64(current-1):
+		next--
+	}
+	return max(min(next, maxLoadProcs, maxProcs), minProcs)
+}
+
+// followLoad adjusts GOMAXPROCS until the process exits, unless the user has set it. The result raises it while bodies
+// are redacted. That overrides the user too, because rules arrive without a new Revision.
+func followLoad(requestedCores int) (onSettings func(redactsBodies bool)) {
+	usualProcs, maxProcs := max(requestedCores, 1), availableCores
+	if os.Getenv("GOMAXPROCS") != "" {
+		usualProcs, maxProcs = runtime.GOMAXPROCS(0), func() int { return 1 }
+	}
+	var minProcs atomic.Int64
+	onSettings = func(redactsBodies bool) {
+		procs := usualProcs
+		if redactsBodies {
+			procs = max(procs, redactionProcs)
+		}
+		if minProcs.Swap(int64(procs)) != int64(procs) {
+			runtime.GOMAXPROCS(procs)
+		}
+	}
+	onSettings(false)
+	go func() {
+		for {
+			usedCores := measureLoad()
+			// This stops the world only if the value changes.
+			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), maxProcs()))
+		}
+	}()
+	return onSettings
+}
+
+// availableCores returns the node's cores or the container's CPU limit, which Kubernetes can change in place. The
+// runtime does not export the limit, and its default GOMAXPROCS is 2 even for a limit of one core.
+func availableCores() int {
+	cores := runtime.NumCPU()
+	_, _ = maxprocs.Set(maxprocs.RoundQuotaFunc(func(limit float64) int { // The kernel enforces an unreadable limit too.
+		cores = min(cores, int(math.Ceil(limit)))
+		return runtime.GOMAXPROCS(0) // Set applies this result.
+	}))
+	return cores
+}
+
+// measureLoad returns the cores that the process uses in the next loadInterval. The CPU classes of runtime/metrics would
+// not do, because only a garbage collection updates them.
+func measureLoad() (usedCores float64) {
+	var before, after syscall.Rusage
+	start := time.Now()
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before) // It fails only for invalid arguments.
+	time.Sleep(loadInterval)
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+	used := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
+	return float64(used) / float64(time.Since(start))
+}

@@ -1,0 +1,58 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+func TestNextProcs(t *testing.T) {
+	for name, test := range map[string]struct {
+		current                  int
+		usedCores                float64
+		minProcs, maxProcs, want int
+	}{
+		"one thread suffices":         {1, 0.6, 1, 64, 1},
+		"one thread is short":         {1, 0.7, 1, 64, 2},
+		"two threads suffice":         {2, 0.6, 1, 64, 2},
+		"two threads are too many":    {2, 0.5, 1, 64, 1},
+		"two builders of three":       {3, 2, 3, 64, 6},
+		"at most eight":               {6, 6, 1, 64, 8},
+		"the CPU limit":               {2, 2, 1, 3, 3},
+		"a limit of one core":         {1, 1, 1, 1, 1},
+		"the limit was lowered":       {8, 2, 1, 2, 2},
+		"the request":                 {4, 0, 4, 64, 4},
+		"a request above eight":       {12, 12, 12, 64, 12},
+		"redaction exceeds the limit": {3, 1, 3, 1, 3},
+	} {
+		if got := nextProcs(test.current, test.usedCores, test.minProcs, test.maxProcs); got != test.want {
+			t.Errorf("%s: got %d, want %d", name, got, test.want)
+		}
+	}
+}
+
+// The promise: under a steady load, the threads settle within seconds on a number that carries it, and stay there.
+func TestProcsSettle(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for range 1000 {
+		demand, procs := 10*random.Float64()*random.Float64(), 1+random.IntN(maxLoadProcs)
+		step := func() int {
+			usedCores := demand
+			if procs > 1 {
+				usedCores *= 1.25 // One thread takes a fifth less.
+			}
+			return nextProcs(procs, min(usedCores, float64(procs)), 1, 64)
+		}
+		for range 10 {
+			procs = step()
+		}
+		isShort := procs < maxLoadProcs && float64(procs) < demand
+		if isWasteful := procs > 1 && demand < 0.4; isShort || isWasteful || step() != procs {
+			t.Fatalf("got %d and then %d threads for %.2f cores", procs, step(), demand)
+		}
+	}
+}
