@@ -21,6 +21,7 @@ The sidecar:
   pod      What is logged of a busy GPU pod's traffic, with CPU and memory, against a bare proxy and KServe's agent.
            Takes about 15 minutes. FLAGS=-help lists its options. To measure only the table server, in 3 minutes:
            FLAGS=-workloads=chats-table,chats-table-busy,coding-table,embeddings-table
+           To measure how many small requests a core carries, in 1 minute: FLAGS=-workloads=full-16,full-256
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
   redact   The time to build the event of a request, with the default masking and with each kind of logger.redact.

@@ -126,7 +126,7 @@ func (b *costBenchmark) runWorkload(ctx context.Context, load workload, table io
 	baseline := &variant{name: "none", logsNothing: true}
 	variants := []*variant{
 		baseline,
-		{name: "none, bare Go proxy", startAgent: startBareProxy, logsNothing: true},
+		{name: "none, bare Go proxy", startAgent: bareProxyStarter(), logsNothing: true},
 		{name: "Sidenote in queue-proxy", logInQueueProxy: true},
 	}
 	for _, build := range b.bins.sidenoteBuilds() {

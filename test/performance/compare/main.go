@@ -107,13 +107,14 @@ func main() {
 	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
 	proxyAddress := flag.String("proxy", "",
 		"internal: run as a bare proxy for the URL in the argument, on this host:port")
+	reusesBuffers := flag.Bool("reuse-buffers", false, "internal: give the bare proxy a pool of buffers")
 	flag.Parse()
 
 	if *sinkAddress != "" {
 		log.Fatal(http.ListenAndServe(*sinkAddress, newEventCounter()))
 	}
 	if *proxyAddress != "" {
-		log.Fatal(serveBareProxy(*proxyAddress, flag.Arg(0)))
+		log.Fatal(serveBareProxy(*proxyAddress, flag.Arg(0), *reusesBuffers))
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -53,6 +53,8 @@ type podScenario struct {
 	isStreamed  bool
 	// isGRPC selects runGRPC, which has its own traffic and columns.
 	isGRPC bool
+	// isFullLoad selects runFullLoad in the same way.
+	isFullLoad bool
 	// seconds is how long each proxy is measured. An outage ends earlier, at the first loss.
 	seconds int
 	// phases is the number of moments within a step at which frames leave. 0 sends all frames of a step at once.
@@ -111,6 +113,16 @@ var podScenarios = []podScenario{
 		script: smallPrediction, clients: 33, seconds: 10,
 		proxies: []string{bareProxy, kserveProxy, defaultBaselineProxy, defaultProxy},
 		columns: []podColumn{promptsColumn, answersColumn, perRequestColumn},
+	},
+	{
+		name: "full-16", title: "Requests of 1 KiB from 16 clients, as fast as one thread serves them",
+		isFullLoad: true, clients: 16, seconds: 12,
+		proxies: []string{bareProxy, defaultBaselineProxy, defaultProxy},
+	},
+	{
+		name: "full-256", title: "Requests of 1 KiB from 256 clients, as fast as one thread serves them",
+		isFullLoad: true, clients: 256, seconds: 12,
+		proxies: []string{bareProxy, defaultBaselineProxy, defaultProxy},
 	},
 	{
 		name: "grpc", title: "1,000 small gRPC calls a second, and then a tensor of 602 KB with a round trip of 20 ms",
@@ -202,8 +214,11 @@ func comparePods(ctx context.Context, bins binaries, scenarios []podScenario) er
 	for _, scenario := range scenarios {
 		log.Printf("measuring %s with %s", scenario.name, strings.Join(scenario.proxies, ", "))
 		run := scenario.run
-		if scenario.isGRPC {
+		switch {
+		case scenario.isGRPC:
 			run = scenario.runGRPC
+		case scenario.isFullLoad:
+			run = scenario.runFullLoad
 		}
 		if err := run(ctx, bins); err != nil {
 			return fmt.Errorf("measure %s: %w", scenario.name, err)
@@ -317,7 +332,7 @@ func (p *pod) proxyStarter(bins binaries) (_ agentStarter, err error) {
 	var agent build
 	switch p.proxyName {
 	case bareProxy:
-		return startBareProxy, nil
+		return bareProxyStarter("-reuse-buffers=" + strconv.FormatBool(p.isFullLoad)), nil
 	case kserveProxy:
 		return kserveStarter(bins.kserveAgent), nil
 	case baselineProxy:

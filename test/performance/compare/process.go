@@ -28,7 +28,8 @@ const (
 	// smallRuntimeLimit is the GOMEMLIMIT for 128Mi, which was the default up to commit ff41953f.
 	smallRuntimeLimit = "96MiB"
 
-	// oneThread is the setting of an injected sidecar. Every proxy gets it, because threads trade CPU time for latency.
+	// oneThread is what a sidecar uses while it suffices. Every proxy is held to it, because threads trade
+	// CPU time for latency.
 	oneThread = "GOMAXPROCS=1"
 )
 
@@ -80,15 +81,17 @@ func kserveStarter(binary string) agentStarter {
 	}
 }
 
-// startBareProxy runs this program again, as a reverse proxy that logs nothing.
-func startBareProxy(modelPort int, _ string) (*process, error) {
-	address, err := freeport.Reserve()
-	if err != nil {
-		return nil, err
+// bareProxyStarter runs this program again, as a reverse proxy that logs nothing.
+func bareProxyStarter(flags ...string) agentStarter {
+	return func(modelPort int, _ string) (*process, error) {
+		address, err := freeport.Reserve()
+		if err != nil {
+			return nil, err
+		}
+		cmd := exec.Command(os.Args[0], append(flags, "-proxy="+address, fmt.Sprintf("http://127.0.0.1:%d", modelPort))...)
+		cmd.Env = append(os.Environ(), oneThread)
+		return startProcess(cmd, address)
 	}
-	cmd := exec.Command(os.Args[0], "-proxy="+address, fmt.Sprintf("http://127.0.0.1:%d", modelPort))
-	cmd.Env = append(os.Environ(), oneThread)
-	return startProcess(cmd, address)
 }
 
 // startAgent starts Sidenote's or KServe's agent with KServe's arguments.

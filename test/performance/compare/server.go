@@ -45,19 +45,28 @@ func startServer(address string, handler http.Handler) (*server, error) {
 }
 
 // serveBareProxy serves the standard library's reverse proxy, with enough idle connections never to reconnect.
-func serveBareProxy(address, targetURL string) error {
+func serveBareProxy(address, targetURL string, reusesBuffers bool) error {
 	target, err := url.Parse(targetURL)
 	if err != nil {
 		return fmt.Errorf("parse target: %w", err)
 	}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: maxClientConns}
+	if reusesBuffers {
+		proxy.BufferPool = &bufferPool{sync.Pool{New: func() any { return new([32 << 10]byte) }}}
+	}
 	return http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Otherwise a quick response closes the request's body before the transport has seen its end.
 		_ = http.NewResponseController(w).EnableFullDuplex()
 		proxy.ServeHTTP(w, r)
 	}))
 }
+
+// bufferPool implements httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
+
+func (b *bufferPool) Get() []byte       { return b.pool.Get().(*[32 << 10]byte)[:] }
+func (b *bufferPool) Put(buffer []byte) { b.pool.Put((*[32 << 10]byte)(buffer)) }
 
 // parsePort returns the port of a host:port address.
 func parsePort(address string) int {
