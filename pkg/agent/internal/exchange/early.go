@@ -20,7 +20,7 @@ const (
 	headerCopyBytes  = 64
 )
 
-// earlyExchange is an exchange that began during the pause. Only the goroutine of Recorder.Run changes it.
+// earlyExchange is an exchange that began during the pause. Only the goroutine that builds its events changes it.
 type earlyExchange struct {
 	// request is a copy without the body. It is nil once the exchange has its settings.
 	request  *http.Request

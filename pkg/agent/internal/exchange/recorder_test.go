@@ -192,6 +192,7 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 				}
 				return time.Now()
 			}
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // A batch relies on the Sender's own recovery.
 			sender := &fakeSender{panicOnce: test.panicInSender}
 			limiter := memory.NewLimiter(1 << 20)
 			recorder, logs := newLoggingRecorder(sender, limiter, clock)

@@ -35,7 +35,7 @@ func (r *Recorder) sendUsage(job *eventJob) {
 		lose(event.LostMemory)
 	default:
 		reservation.MarkUndelivered()
-		r.send(e, job.info, reservation)
+		r.send(e, job, reservation)
 	}
 }
 

@@ -8,8 +8,11 @@ package exchange
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -18,6 +21,9 @@ import (
 // maxQueuedJobs caps the queue of events to build, however large the memory limit is. Every job reserves at least
 // event.MinOverhead bytes, so a smaller memory limit bounds the queue first.
 const maxQueuedJobs = 1 << 16
+
+// parallelDelay is how long a job must have waited before events are built in parallel, which costs more CPU time.
+const parallelDelay = 10 * time.Millisecond
 
 // eventJob is a finished request or response that is waiting to be turned into an event.
 type eventJob struct {
@@ -40,6 +46,8 @@ type eventJob struct {
 	skipReason string
 	// early is nil unless the exchange began during a pause.
 	early *earlyExchange
+	// outbox is not nil if the job's events must wait for those of earlier jobs. It collects the calls that send them.
+	outbox *[]func()
 	// queuedAt is a result of unbuiltCounter.now.
 	queuedAt time.Duration
 }
@@ -48,12 +56,15 @@ type eventJob struct {
 func (r *Recorder) Run(ctx context.Context) {
 	earlyJobs := r.waitForResume(ctx)
 	resumedAt := r.unbuilt.now()
-	processQueued := func(job *eventJob) {
-		r.unbuilt.setOldest(max(job.queuedAt, resumedAt)) // The pause does not count as a slow build.
-		size := job.reservation.Bytes()
+	processQueued := func(batch ...*eventJob) {
+		r.unbuilt.setOldest(max(batch[0].queuedAt, resumedAt)) // The pause does not count as a slow build.
+		var size int64
+		for _, job := range batch {
+			size += job.reservation.Bytes()
+		}
 		r.countEarlyWithoutUsage()
-		r.process(job)
-		r.unbuilt.add(-1, -size)
+		r.processBatch(batch)
+		r.unbuilt.add(-int64(len(batch)), -size)
 		if len(r.jobs) == 0 {
 			r.unbuilt.setOldest(0)
 		}
@@ -66,13 +77,65 @@ func (r *Recorder) Run(ctx context.Context) {
 	for {
 		select {
 		case job := <-r.jobs:
-			processQueued(job)
+			processQueued(r.takeBatch(job)...)
 		case <-ctx.Done():
 			for len(r.jobs) > 0 {
-				processQueued(<-r.jobs)
+				processQueued(r.takeBatch(<-r.jobs)...)
 			}
 			r.countEarlyWithoutUsage()
 			return
+		}
+	}
+}
+
+// takeBatch returns first, and the jobs behind it in the queue that should be built at the same time. Builders reserve
+// their working memory, so too large a batch would cost bodies. A compressed body may need any amount, and ends it.
+func (r *Recorder) takeBatch(first *eventJob) []*eventJob {
+	const maxJobs, memoryDivisor = 256, 16
+	batch, room := []*eventJob{first}, r.limiter.Limit()/memoryDivisor
+	isParallel := r.unbuilt.now()-first.queuedAt >= parallelDelay && runtime.GOMAXPROCS(0) > 1
+	for isParallel && len(batch) < maxJobs && len(r.jobs) > 0 {
+		for job := batch[len(batch)-1]; job != nil; job = job.heldRequest {
+			room -= job.bodyBytes() + job.body.PackedBytes
+			if room <= 0 || job.body.IsCompressed() || job.body.MessageEncoding != "" {
+				return batch
+			}
+		}
+		batch = append(batch, <-r.jobs)
+	}
+	return batch
+}
+
+// processBatch builds the events in parallel, and hands them to the Sender, which numbers them, in the order of the
+// batch. One goroutine takes all jobs of an exchange, because its events depend on each other.
+func (r *Recorder) processBatch(batch []*eventJob) {
+	if len(batch) == 1 {
+		r.process(batch[0])
+		return
+	}
+	byExchange := map[*event.Exchange][]*eventJob{}
+	for _, job := range batch {
+		job.outbox = new([]func())
+		if job.heldRequest != nil {
+			job.heldRequest.outbox = job.outbox
+		}
+		byExchange[job.info] = append(byExchange[job.info], job)
+	}
+	var builders errgroup.Group
+	procs := runtime.GOMAXPROCS(0)
+	builders.SetLimit(procs - procs/3) // The other threads stay free for requests.
+	for _, jobs := range byExchange {
+		builders.Go(func() error {
+			for _, job := range jobs {
+				r.process(job)
+			}
+			return nil
+		})
+	}
+	_ = builders.Wait()
+	for _, job := range batch {
+		for _, send := range *job.outbox {
+			send()
 		}
 	}
 }
@@ -161,13 +224,17 @@ func (r *Recorder) processBody(job *eventJob) {
 			r.recordOmitted(reason)
 		}
 		job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
-		r.send(e, job.info, job.reservation)
+		r.send(e, job, job.reservation)
 	}
 }
 
-func (r *Recorder) send(e *event.Event, info *event.Exchange, reservation *memory.Reservation) {
+func (r *Recorder) send(e *event.Event, job *eventJob, reservation *memory.Reservation) {
 	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
-	r.sender.Enqueue(e, info.Origin(), reservation)
+	if job.outbox == nil {
+		r.sender.Enqueue(e, job.info.Origin(), reservation)
+		return
+	}
+	*job.outbox = append(*job.outbox, func() { r.sender.Enqueue(e, job.info.Origin(), reservation) })
 }
 
 // prepareBody makes the body of a job ready to be decoded.
