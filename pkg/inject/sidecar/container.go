@@ -75,10 +75,12 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	readinessProbe, startupProbe := moveProbes(model, modelPort, a.MultiContainerProbing)
 
 	agentConfig, _ := a.effectiveConfig(pod.Containers) // CheckInjectable reports the error.
+	// The CPU request, rounded up, is the agent's lowest number of threads. GOMAXPROCS would fix that number.
+	requestedCores := strconv.FormatInt(max(1, agentConfig.Resources.Requests.Cpu().Value()), 10)
 	container := corev1.Container{
 		Name:                     v1beta1.AgentContainerName,
 		Image:                    a.Image,
-		Env:                      runtimeEnv(agentConfig.Resources),
+		Env:                      []corev1.EnvVar{{Name: "SIDENOTE_CPU_REQUEST", Value: requestedCores}},
 		Ports:                    []corev1.ContainerPort{{Name: modelPort.Name, ContainerPort: v1beta1.AgentPort}},
 		Resources:                *agentConfig.Resources.DeepCopy(),
 		SecurityContext:          restrictedSecurityContext(pod.SecurityContext),
@@ -172,12 +174,6 @@ func hasPortEnv(container *corev1.Container) bool {
 
 func isPortEnv(env corev1.EnvVar) bool {
 	return env.Name == portEnvName
-}
-
-// runtimeEnv passes the CPU request, rounded up, as the agent's lowest number of threads. GOMAXPROCS would fix that number.
-func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
-	cores := max(1, resources.Requests.Cpu().Value())
-	return []corev1.EnvVar{{Name: "SIDENOTE_CPU_REQUEST", Value: strconv.FormatInt(cores, 10)}}
 }
 
 // restrictedSecurityContext satisfies the "restricted" Pod Security Standard, regardless of the user's containers. It
