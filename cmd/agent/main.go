@@ -19,6 +19,7 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"slices"
 	"strconv"
 	"syscall"
@@ -36,6 +37,9 @@ import (
 const (
 	// gcPercent lets the heap grow by half between collections, instead of doubling (see "make bench SUITE=pod").
 	gcPercent = 50
+	// Above busyCores, a small heap may grow by busyGrowthBytes instead. Each collection scans the stacks of all
+	// connections, and shrinks them only for the next request to grow them again.
+	busyCores, busyGrowthBytes = 0.5, 32 << 20
 	// ballastBytes keeps a small heap from being collected more often than with the default of 100.
 	ballastBytes = 4 << 20
 
@@ -126,12 +130,26 @@ func exitOnError(err error) {
 // tuneRuntime sets GOGC, unless the user has, and the timer slack for a small sidecar container.
 func tuneRuntime(config agentconfig.Config) {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		paceCollector(0)
 		ballast = make([]byte, ballastBytes)
 	}
 	// KServe's batcher would inherit the slack, and send its batches late.
 	if config.NextHop == nil {
 		raiseTimerSlack()
+	}
+}
+
+// paceCollector trades memory for CPU time while the process is busy, unless the user has set GOGC. The runtime still
+// collects in time for its memory limit.
+func paceCollector(usedCores float64) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	percent := uint64(gcPercent)
+	if usedCores > busyCores {
+		metrics.Read(samples)
+		percent = max(percent, 100*busyGrowthBytes/max(samples[0].Value.Uint64(), 2*ballastBytes))
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(int(percent))
 	}
 }
 

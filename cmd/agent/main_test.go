@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
+	"runtime"
 	"runtime/debug"
 	"testing"
 
@@ -23,5 +24,28 @@ func TestEnvironmentOverridesGCPercent(t *testing.T) {
 		if got := debug.SetGCPercent(fromEnvironment); got != want {
 			t.Errorf("GOGC=%s: got %d percent, want %d", variable, got, want)
 		}
+	}
+}
+
+func TestOnlyASmallHeapGrowsMoreUnderLoad(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	percentAt := func(usedCores float64) int {
+		runtime.GC()
+		paceCollector(usedCores)
+		return debug.SetGCPercent(100)
+	}
+
+	t.Setenv("GOGC", "")
+	if calm, busy := percentAt(0.4), percentAt(0.6); calm != 50 || busy <= 100 || busy > 400 {
+		t.Errorf("got %d percent when calm and %d when busy, want 50 and up to 400", calm, busy)
+	}
+	backlog := make([]byte, 64<<20)
+	if got := percentAt(1); got != 50 {
+		t.Errorf("got %d percent with a large heap, want 50", got)
+	}
+	runtime.KeepAlive(backlog)
+	t.Setenv("GOGC", "100")
+	if got := percentAt(1); got != 100 {
+		t.Errorf("got %d percent, want the user's 100", got)
 	}
 }

@@ -63,6 +63,7 @@ func followLoad(requestedCores int) (onSettings func(redactsBodies bool)) {
 	go func() {
 		for {
 			usedCores := measureLoad()
+			paceCollector(usedCores)
 			// This stops the world only if the value changes.
 			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), maxProcs()))
 		}
