@@ -57,6 +57,6 @@ func GetBuffer(size int64) []byte {
 func PutBuffer(buffer []byte) {
 	capacity, pool := sizeClass(int64(cap(buffer)))
 	if pool != nil && capacity == int64(cap(buffer)) {
-		pool.Put(&buffer)
+		pool.Put(new(buffer)) // With &buffer, each call would allocate.
 	}
 }
