@@ -41,5 +41,12 @@ func TestKServeLogAllResponses(t *testing.T) {
 
 		h.WaitIdle()
 		checkEvents(t, h.Sink.WaitForEvents(len(want)), want...)
+
+		// An error may quote the credential of a masked request, and this profile has no event without a body.
+		h.Post(predictPath, `{"password":"correct horse"}`)
+		h.WaitIdle()
+		if got := len(h.Sink.Events()); got != len(want)+1 {
+			t.Errorf("%s: got %d more events, want only the masked request", flag, got-len(want))
+		}
 	}
 }
