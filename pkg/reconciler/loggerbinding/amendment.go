@@ -80,7 +80,8 @@ func (r *Reconciler) reconcileAmendment(
 	return nil
 }
 
-// validateAmendment returns what is wrong with a binding that was stored without today's validation.
+// validateAmendment returns what is wrong with a binding that amends. A stored binding may be one that the webhook
+// would reject.
 func validateAmendment(ctx context.Context, b bindingView) v1beta1.Problems {
 	problems := make(v1beta1.Problems)
 	if err := b.Spec.ValidateEffect(b.IsClusterScoped()); err != nil {
