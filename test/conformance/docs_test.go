@@ -30,7 +30,7 @@ var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
 func TestStepsCoverContract(t *testing.T) {
 	// checkReportEvent covers the "report" row, and TestDriftEventMatchesExample the "drift" row.
 	// The tests of the packages exchangeevent and ingest cover the rows "exchange" and "score".
-	// Pseudonyms need a key, which a step cannot mount. The tests of the package agent and TestPseudonyms cover them.
+	// Pseudonyms need a key, which a step cannot mount. The tests of the package event and TestPseudonyms cover them.
 	got := []string{"report", "drift", "exchange", "score", "sidenotepseudonyms"}
 	for _, step := range Steps {
 		got = append(got, step.Row)
