@@ -75,7 +75,7 @@ func main() {
 	if err != nil {
 		configErrs = append(configErrs, fmt.Errorf("set SIDENOTE_CPU_REQUEST to a whole number of cores: %w", err))
 	}
-	adjustProcs := followLoad(min(int(requestedCores), runtime.NumCPU()))
+	adjustProcs := followLoad(min(int(requestedCores), runtime.NumCPU()), measureLoad)
 	tuneRuntime(config)
 
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.

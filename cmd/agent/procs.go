@@ -44,7 +44,7 @@ func nextProcs(current int, usedCores float64, minProcs, maxProcs int) int {
 
 // followLoad adjusts GOMAXPROCS until the process exits, unless the user has set it. The result raises it while bodies
 // are redacted. That overrides the user too, because rules arrive without a new Revision.
-func followLoad(requestedCores int) (onSettings func(redactsBodies bool)) {
+func followLoad(requestedCores int, measure func() (usedCores float64)) (onSettings func(redactsBodies bool)) {
 	usualProcs, maxProcs := max(requestedCores, 1), availableCores
 	if os.Getenv("GOMAXPROCS") != "" {
 		usualProcs, maxProcs = runtime.GOMAXPROCS(0), func() int { return 1 }
@@ -62,7 +62,7 @@ func followLoad(requestedCores int) (onSettings func(redactsBodies bool)) {
 	onSettings(false)
 	go func() {
 		for {
-			usedCores := measureLoad()
+			usedCores := measure()
 			paceCollector(usedCores)
 			// This stops the world only if the value changes.
 			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), maxProcs()))

@@ -7,6 +7,8 @@ package main
 
 import (
 	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
 	"testing"
 )
 
@@ -54,5 +56,40 @@ func TestProcsSettle(t *testing.T) {
 		if isWasteful := procs > 1 && demand < 0.4; isShort || isWasteful || step() != procs {
 			t.Fatalf("got %d and then %d threads for %.2f cores", procs, step(), demand)
 		}
+	}
+}
+
+// followScript starts followLoad. step makes it measure a load, and returns GOMAXPROCS once it has reacted.
+func followScript(t *testing.T, requestedCores int) (step func(usedCores float64) int, onSettings func(bool)) {
+	t.Helper()
+	t.Setenv("GOMAXPROCS", "") // This also hides the machine's CPU limit.
+	procs, percent := runtime.GOMAXPROCS(0), debug.SetGCPercent(100)
+	isMeasuring, loads := make(chan struct{}), make(chan float64)
+	t.Cleanup(func() {
+		close(loads)
+		runtime.GOMAXPROCS(procs)
+		debug.SetGCPercent(percent)
+	})
+	onSettings = followLoad(requestedCores, func() float64 {
+		isMeasuring <- struct{}{}
+		usedCores, ok := <-loads
+		if !ok {
+			runtime.Goexit()
+		}
+		return usedCores
+	})
+	<-isMeasuring
+	return func(usedCores float64) int {
+		loads <- usedCores
+		<-isMeasuring
+		return runtime.GOMAXPROCS(0)
+	}, onSettings
+}
+
+func TestProcsRiseAndFall(t *testing.T) {
+	step, _ := followScript(t, 1)
+	busy := min(2, runtime.NumCPU())
+	if got, want := [...]int{step(0.1), step(1), step(1), step(0.1)}, [...]int{1, busy, busy, 1}; got != want {
+		t.Errorf("got %v threads, want %v", got, want)
 	}
 }
