@@ -55,17 +55,17 @@ func followLoad(requestedCores int, measure func() (usedCores float64)) (onSetti
 		if redactsBodies {
 			procs = max(procs, redactionProcs)
 		}
-		if minProcs.Swap(int64(procs)) != int64(procs) {
-			runtime.GOMAXPROCS(procs)
-		}
+		minProcs.Store(int64(procs))
+		runtime.GOMAXPROCS(max(procs, runtime.GOMAXPROCS(0))) // The load may need more.
 	}
+	runtime.GOMAXPROCS(usualProcs)
 	onSettings(false)
 	go func() {
 		for {
-			usedCores := measure()
+			usedCores, cores := measure(), maxProcs() // Both take time, in which minProcs may change.
 			paceCollector(usedCores)
 			// This stops the world only if the value changes.
-			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), maxProcs()))
+			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), cores))
 		}
 	}()
 	return onSettings

@@ -93,3 +93,14 @@ func TestProcsRiseAndFall(t *testing.T) {
 		t.Errorf("got %v threads, want %v", got, want)
 	}
 }
+
+func TestSettingsTakeNoThreadsFromALoad(t *testing.T) {
+	_, onSettings := followScript(t, 1)
+	runtime.GOMAXPROCS(maxLoadProcs) // As under load on a large node.
+	for _, redactsBodies := range []bool{true, false} {
+		onSettings(redactsBodies)
+		if got := runtime.GOMAXPROCS(0); got != maxLoadProcs {
+			t.Errorf("redactsBodies=%t: got %d threads, want %d", redactsBodies, got, maxLoadProcs)
+		}
+	}
+}
