@@ -62,7 +62,10 @@ func followLoad(requestedCores int, measure func() (usedCores float64)) (onSetti
 	onSettings(false)
 	go func() {
 		for {
-			usedCores, cores := measure(), maxProcs() // Both take time, in which minProcs may change.
+			usedCores, cores := measure(), maxLoadProcs
+			if usedCores > calmShare { // Otherwise no thread is added, and an idle sidecar need not read its cgroup.
+				cores = maxProcs()
+			}
 			paceCollector(usedCores)
 			// This stops the world only if the value changes.
 			runtime.GOMAXPROCS(nextProcs(runtime.GOMAXPROCS(0), usedCores, int(minProcs.Load()), cores))

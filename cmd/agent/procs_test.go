@@ -7,6 +7,7 @@ package main
 
 import (
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -102,5 +103,15 @@ func TestSettingsTakeNoThreadsFromALoad(t *testing.T) {
 		if got := runtime.GOMAXPROCS(0); got != maxLoadProcs {
 			t.Errorf("redactsBodies=%t: got %d threads, want %d", redactsBodies, got, maxLoadProcs)
 		}
+	}
+}
+
+func TestIdleSidecarDoesNotReadItsCgroup(t *testing.T) {
+	step, _ := followScript(t, 1)
+	if err := os.Unsetenv("GOMAXPROCS"); err != nil {
+		t.Fatal(err)
+	}
+	if allocs := testing.AllocsPerRun(100, func() { step(0) }); allocs > 10 {
+		t.Errorf("got %.0f allocations for each measurement, want at most 10", allocs)
 	}
 }
