@@ -88,17 +88,29 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.RequestAttribute,
 		entry = "&" + source.Name + "=" + cloudevent.ResponseFieldPrefix + source.ResponseField
 	}
 	size := metadata.Size(source.Name, value) + len(entry)
-	freeBytes := x.remainingBytes
-	if reserved := b.settings.ReservedAttributes; len(reserved) > 0 && !slices.Contains(reserved, source.Name) {
-		freeBytes -= metadata.ReservedBytes
-	}
-	if !isValid || size > freeBytes {
+	if !isValid || size > x.remainingBytes-b.bytesToLeave(source) {
 		x.omittedAttributes = append(x.omittedAttributes, source.Name)
 		return
 	}
 	x.remainingBytes -= size
 	x.requestAttributes = appendAttribute(x.requestAttributes, source.Name, strings.Clone(value))
 	x.bodyAttributes += entry
+}
+
+// bytesToLeave returns the part of the size limit that an attribute must leave to others. Without a part for the
+// response, a client could keep its answer from a Trigger by sending long values.
+func (b *Builder) bytesToLeave(source agentconfig.RequestAttribute) (size int) {
+	const bytesPerResponseAttribute = 128
+	if slices.Contains(b.settings.ReservedAttributes, source.Name) {
+		return 0
+	}
+	if !source.IsResponse() {
+		size = min(bytesPerResponseAttribute*len(b.responseAttributes), metadata.ReservedBytes)
+	}
+	if len(b.settings.ReservedAttributes) > 0 {
+		size += metadata.ReservedBytes
+	}
+	return size
 }
 
 func (b *Builder) isDenied(value string) bool {

@@ -1,0 +1,32 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+)
+
+// A client must not be able to keep its answer from a Trigger by filling the metadata with its own values.
+func TestRequestLeavesRoomForAttributesFromTheResponse(t *testing.T) {
+	builder := builderFor(t, "sources: {permille: {responseField: score, scale: 1000}, tenant: {baggage: tenant}}")
+	for size := 900; size <= 1024; size++ {
+		request := httptest.NewRequest(http.MethodPost, "/predict", nil)
+		request.Header.Set("Baggage", "tenant="+strings.Repeat("t", size))
+		for _, name := range []string{"X-Session-Id", "Thread-Id", "X-Parent-Session-Id"} {
+			request.Header.Set(name, strings.Repeat("s", 1024))
+		}
+		exchange := builder.NewExchange(request, "id", time.Now())
+		exchange.Sampled = true
+		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: wholeBody(`{"score":0.99}`)})
+		checkEvent(t, e, map[string]string{"permille": "990", "tenant": strings.Repeat("t", size)})
+	}
+}
