@@ -30,3 +30,11 @@ func TestRequestLeavesRoomForAttributesFromTheResponse(t *testing.T) {
 		checkEvent(t, e, map[string]string{"permille": "990", "tenant": strings.Repeat("t", size)})
 	}
 }
+
+func TestKServeMetadataHasTheHeadersOfSources(t *testing.T) {
+	for _, settings := range []string{"headers: {user: x-user}", "sources: {user: {header: x-user}, a: {baggage: a}}"} {
+		builder := builderFor(t, "{profile: kserve, "+settings+"}")
+		e, _ := builder.Request(startExchange(builder, "/predict"), new(wholeBody("{}")))
+		checkEvent(t, e, map[string]string{"metadata": `{"X-User":["bob@example.com"]}`})
+	}
+}

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -82,7 +81,12 @@ func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Excha
 
 // kserveHeaders returns the sorted, canonical names of the headers for the metadata extension.
 func kserveHeaders(settings agentconfig.Settings) []string {
-	names := slices.AppendSeq(slices.Clone(settings.KServeHeaders), maps.Values(settings.Headers))
+	names := slices.Clone(settings.KServeHeaders)
+	for _, attribute := range settings.RequestAttributes() {
+		if attribute.Header != "" {
+			names = append(names, attribute.Header)
+		}
+	}
 	for i, name := range names {
 		names[i] = http.CanonicalHeaderKey(name)
 	}
