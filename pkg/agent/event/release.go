@@ -5,24 +5,24 @@ SPDX-License-Identifier: Apache-2.0
 
 package event
 
+import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+
 // ReleaseRequest frees the data of a finished request whose event has yet to be built. The event keeps the attributes
 // that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
 func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
 	body.omitForMemory()
 	c := b.decodeRequest(exchange, body)
-	body.ScannedClaims, body.ScannedFields = new(c.claims), c.fields
-	retainedBytes = int64(len(c.claims.User.Value) + len(c.claims.Session.Value))
-	for _, value := range c.fields {
-		retainedBytes += int64(len(value))
-	}
-	return retainedBytes + body.releaseData(&c)
+	body.ScannedClaims = new(c.claims)
+	return int64(len(c.claims.User.Value)+len(c.claims.Session.Value)) + body.releaseData(&c)
 }
 
 // ReleaseResponse is ReleaseRequest for a response. It also frees response.Stream. The outcome of the exchange stays
 // the same.
 func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retainedBytes int64) {
 	response.omitForMemory()
-	c := b.decodeResponse(exchange, response)
+	reader := *b
+	reader.settings.Payload = agentconfig.PayloadNone // Merge a stream only for its fields.
+	c := reader.decodeResponse(exchange, response)
 	response.Stream = nil
 	return response.releaseData(&c)
 }
@@ -38,7 +38,10 @@ func (b *Body) omitForMemory() {
 func (b *Body) releaseData(c *content) (retainedBytes int64) {
 	b.Data, b.ContentEncoding, b.MessageEncoding = nil, "", ""
 	b.Size, b.Complete, b.Omitted = c.bodyBytes-b.UnseenBytes, c.isComplete, c.omittedReason
-	b.ScannedMetadata = new(c.decoded)
+	b.ScannedMetadata, b.ScannedFields = new(c.decoded), c.fields
+	for _, value := range c.fields {
+		retainedBytes += int64(len(value))
+	}
 	for _, value := range c.decoded.Attributes() {
 		retainedBytes += int64(len(value))
 	}

@@ -198,7 +198,7 @@ func (r *Recorder) relievePause(p *pause) {
 			break
 		}
 		before := job.reservation.Bytes()
-		r.releaseBody(job, p.config.withoutBodies().builder)
+		r.releaseBody(job)
 		r.unbuilt.bytes.Add(job.reservation.Bytes() - before)
 	}
 
@@ -208,8 +208,8 @@ func (r *Recorder) relievePause(p *pause) {
 	}
 }
 
-// releaseBody frees the bodies of a job, and keeps what its events need of them. reader must not merge streams.
-func (r *Recorder) releaseBody(job *eventJob, reader *event.Builder) {
+// releaseBody frees the bodies of a job, and keeps what its events need of them.
+func (r *Recorder) releaseBody(job *eventJob) {
 	defer func() {
 		if recover() != nil {
 			r.panics.Log("recovered from a panic while giving up a body")
@@ -217,7 +217,7 @@ func (r *Recorder) releaseBody(job *eventJob, reader *event.Builder) {
 	}()
 
 	if job.heldRequest != nil {
-		r.releaseBody(job.heldRequest, reader)
+		r.releaseBody(job.heldRequest)
 	}
 	if job.bodyBytes() <= maxKeptBodyBytes {
 		return
@@ -227,7 +227,7 @@ func (r *Recorder) releaseBody(job *eventJob, reader *event.Builder) {
 	if job.response == nil {
 		retainedBytes = job.builder.ReleaseRequest(job.info, job.body)
 	} else {
-		retainedBytes = reader.ReleaseResponse(job.info, job.response)
+		retainedBytes = job.builder.ReleaseResponse(job.info, job.response)
 	}
 	job.streamReservation.Release()
 	job.reservation.Resize(job.info.EventOverhead(job.body) + retainedBytes)

@@ -184,6 +184,7 @@ func TestPauseCostsOnlyBodies(t *testing.T) {
 	allSettings := []string{
 		"{fields: {tier: tier, plan: plan}}", "{payload: None}", "{mode: response}", "{mode: request}", "{streams: frames}",
 		"{headers: {call: X-Request-Id}, sampling: {percent: 30, by: call}}", "{redact: {values: [email]}}",
+		"{sources: {finish: {responseField: choices.0.finish_reason}, format: {responseHeader: Content-Type}}}",
 	}
 	var released int
 	for seed := range 2 * len(allSettings) {
