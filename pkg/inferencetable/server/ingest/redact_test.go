@@ -244,6 +244,7 @@ func TestAttributesFromTheResponse(t *testing.T) {
 		options    PipelineOptions
 		kind       table.EventKind
 		path, want string
+		status     string
 	}{
 		"plain":           {want: "ada@mail.test,7,ads"},
 		"failure":         {kind: table.KindFailure, want: "ada@mail.test,7,ads"},
@@ -252,6 +253,7 @@ func TestAttributesFromTheResponse(t *testing.T) {
 		"by position":     {options: redacting("salary"), want: "ada@mail.test,***,ads"},
 		"by value":        {options: PipelineOptions{Redact: redact.Options{Values: []string{"email"}}}, want: "<EMAIL_ADDRESS>,7,ads"},
 		"possible echo":   {options: redacting("pin"), kind: table.KindFailure, want: ",,"},
+		"redirect":        {options: redacting("pin"), kind: table.KindFailure, status: "307", want: ",,"},
 		"body is omitted": {path: "/v1/realtime/client_secrets", want: ",,"},
 	} {
 		path, kind := "/v2/models/m/infer", table.KindResponse
@@ -262,6 +264,9 @@ func TestAttributesFromTheResponse(t *testing.T) {
 			kind = test.kind
 		}
 		request, response := newEvent(table.KindRequest, 1, path, "{}"), newEvent(kind, 1, path, body, attributes...)
+		if test.status != "" {
+			response.SetExtension("statuscode", test.status)
+		}
 		for _, events := range [][]*cloudevents.Event{{request, response}, {response, request}} {
 			got := newFixture(t, test.options).row(events...).Metadata
 			if got["verdict"]+","+got["pay"]+","+got["unit"] != test.want || got["serverid"] != "srv-7" {
