@@ -114,7 +114,7 @@ func TestStatusNamesTheRevisionThatIgnoresSources(t *testing.T) {
 	c.patchBinding(bindingName,
 		"spec: {logger: {metadata: [{attribute: a, responseField: score, scale: 10}, {attribute: b, baggage: b}]}}")
 	c.assertConvergeUpdatesNothing()
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "baggage and responseField")
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "attributes from the response")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 	c.assertEqual("scale", c.pollSettings("iris").Sources["a"].Scale, int32(10))
 }

@@ -46,7 +46,7 @@ func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
 		t.Errorf("got %+v and the error %v", earlier, err)
 	}
 
-	const want = "[attributes with a scale baggage responseField] []"
+	const want = "[attributes from the response, from baggage or with a scale] []"
 	if got := fmt.Sprint(settings.FieldsNewerThan(1), settings.FieldsNewerThan(2)); got != want {
 		t.Errorf("got the ignored fields %s, want %s", got, want)
 	}

@@ -5,8 +5,6 @@ SPDX-License-Identifier: Apache-2.0
 
 package agentconfig
 
-import "slices"
-
 // SettingsVersion identifies the fields that an agent of this release knows. A Revision records it, because the
 // controller cannot ask a sidecar. Raise it for a new field whose absence would change what users rely on, and add the
 // field to Settings.FieldsNewerThan.
@@ -20,15 +18,8 @@ func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	if version < 1 && s.UsageEvents {
 		fields = append(fields, "usageEvents")
 	}
-	for _, source := range s.Sources {
-		switch {
-		case version >= 2:
-		case source.Scale != 0 && (source.Header != "" || source.Field != ""):
-			fields = append(fields, "attributes with a scale")
-		default:
-			fields = append(fields, source.Kinds()...)
-		}
+	if version < 2 && len(s.Sources) > 0 {
+		fields = append(fields, "attributes from the response, from baggage or with a scale")
 	}
-	slices.Sort(fields)
-	return slices.Compact(fields)
+	return fields
 }
