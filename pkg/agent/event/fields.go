@@ -31,8 +31,7 @@ func readFields(paths []string, body *Body, data []byte, omittedReason string) p
 	if jsonBytes, err := strconv.Atoi(body.InferenceHeaderLength); err == nil && jsonBytes > 0 {
 		data = data[:min(len(data), jsonBytes)] // The binary tensors that follow may hold JSON too.
 	}
-	isWhole := omittedReason == "" || isShortened(omittedReason)
-	switch {
+	switch isWhole := omittedReason == "" || isShortened(omittedReason); {
 	case isWhole && len(data) == 0:
 		return payload.ReadFields([]byte("{}"), paths) // An empty body lacks every field.
 	case isWhole:

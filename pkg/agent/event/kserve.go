@@ -97,11 +97,6 @@ func kserveHeaders(settings agentconfig.Settings) []string {
 // formatKServeMetadata returns the value of the metadata extension, such as {"X-Tenant":["north","south"]}. It skips a
 // header with a denied value. isPartial reports whether a header was too large for the remaining metadata size limit.
 func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, isPartial bool) {
-	isDenied := func(value string) bool {
-		_, matches := b.deniedValues.Match(value)
-		return matches
-	}
-
 	headers := make(map[string][]string)
 	remainingBytes := b.maxRequestAttributeBytes
 	for _, name := range b.kserveHeaders {
@@ -115,7 +110,7 @@ func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, i
 		}
 		if size > remainingBytes {
 			isPartial = true
-		} else if !slices.ContainsFunc(values, isDenied) {
+		} else if !slices.ContainsFunc(values, b.isDenied) {
 			headers[name] = values
 			remainingBytes -= size
 		}

@@ -61,20 +61,20 @@ func put[V any](values *map[string]V, name string, value V) {
 	(*values)[name] = value
 }
 
-// Sends reports whether events can carry an attribute. A field needs bodies, and a client cannot override Metadata.
-func (s Settings) Sends(attribute RequestAttribute) bool {
-	_, isFixed := s.Metadata[attribute.Name]
+// SentAttributes returns the RequestAttributes that events can carry. A field needs bodies, and a client cannot override
+// Metadata.
+func (s Settings) SentAttributes() []RequestAttribute {
 	hasBodies := s.Payload == "" || s.Payload == PayloadAll
-	return !isFixed && (attribute.Path() == "" || hasBodies)
+	return slices.DeleteFunc(s.RequestAttributes(), func(attribute RequestAttribute) bool {
+		_, isFixed := s.Metadata[attribute.Name]
+		return isFixed || (attribute.Path() != "" && !hasBodies)
+	})
 }
 
-// RequestAttributeNames returns the names of the request attributes that events can carry.
-func (s Settings) RequestAttributeNames() []string {
-	var names []string
-	for _, attribute := range s.RequestAttributes() {
-		if s.Sends(attribute) {
-			names = append(names, attribute.Name)
-		}
+// RequestAttributeNames returns the names of SentAttributes.
+func (s Settings) RequestAttributeNames() (names []string) {
+	for _, attribute := range s.SentAttributes() {
+		names = append(names, attribute.Name)
 	}
 	return names
 }
