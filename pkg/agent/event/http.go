@@ -159,7 +159,7 @@ func (m *HTTPMessage) Write(w io.Writer) error {
 	case len(m.header)+m.body.size() <= SmallMessageBytes:
 		// Writes to a bytes.Buffer cannot fail.
 		buffer := bytes.NewBuffer(m.header)
-		_ = m.body.writeTo(buffer)
+		m.body.writeTo(buffer)
 		_, err := w.Write(buffer.Bytes())
 		return err
 
@@ -167,7 +167,7 @@ func (m *HTTPMessage) Write(w io.Writer) error {
 		// A bufio.Writer reports its first error again on every later call.
 		buffered := bufio.NewWriterSize(w, base64BufferBytes)
 		_, _ = buffered.Write(m.header)
-		_ = m.body.writeTo(buffered)
+		m.body.writeTo(buffered)
 		return buffered.Flush()
 
 	default:

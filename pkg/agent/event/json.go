@@ -41,29 +41,17 @@ func (p *wireData) size() int {
 	return len(p.prefix) + dataSize + len(p.suffix)
 }
 
-// writeTo writes the payload in many small writes, so w should be buffered.
-func (p *wireData) writeTo(w io.Writer) error {
-	if _, err := w.Write(p.prefix); err != nil {
-		return err
+// writeTo writes the payload in many small writes. w must be a buffer that cannot fail, or that reports its error later.
+func (p *wireData) writeTo(w io.Writer) {
+	_, _ = w.Write(p.prefix)
+	if p.base64 {
+		encoder := base64.NewEncoder(base64.StdEncoding, w)
+		_, _ = encoder.Write(p.data)
+		encoder.Close()
+	} else {
+		_, _ = w.Write(p.data)
 	}
-	if err := p.writeData(w); err != nil {
-		return err
-	}
-	_, err := w.Write(p.suffix)
-	return err
-}
-
-func (p *wireData) writeData(w io.Writer) error {
-	if !p.base64 {
-		_, err := w.Write(p.data)
-		return err
-	}
-
-	encoder := base64.NewEncoder(base64.StdEncoding, w)
-	if _, err := encoder.Write(p.data); err != nil {
-		return err
-	}
-	return encoder.Close()
+	_, _ = w.Write(p.suffix)
 }
 
 // dataFormat is how the CloudEvents JSON format carries an event's data.
@@ -160,7 +148,7 @@ func EncodeJSONLine(ctx context.Context, e *Event) ([]byte, error) {
 	// Writes to a bytes.Buffer cannot fail.
 	line := bytes.NewBuffer(make([]byte, 0, document.size()+len("\n")))
 	if document.base64 || len(document.data) == 0 {
-		_ = document.writeTo(line)
+		document.writeTo(line)
 	} else {
 		line.Write(document.prefix)
 		if err := json.Compact(line, document.data); err != nil {
