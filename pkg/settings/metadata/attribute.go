@@ -83,8 +83,10 @@ func ValidateName(name string) error {
 
 // CheckNotReserved returns an error if a configuration must not choose name for an attribute.
 func CheckNotReserved(name string) error {
-	if prefix := reservedPrefix(name); prefix != "" {
-		return fmt.Errorf("attribute name %q is reserved, as are all names that begin with %q", name, prefix)
+	for _, prefix := range reservedPrefixes {
+		if strings.HasPrefix(name, prefix) {
+			return fmt.Errorf("attribute name %q is reserved, as are all names that begin with %q", name, prefix)
+		}
 	}
 	if IsReserved(name) {
 		return fmt.Errorf("attribute name %q is reserved by CloudEvents, Knative or Sidenote", name)

@@ -7,6 +7,7 @@ package metadata
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
@@ -32,7 +33,7 @@ var (
 )
 
 // credentialHeaders are always rejected, regardless of the cluster's denylist.
-var credentialHeaders = toSet("authorization", "proxy-authorization", "cookie", "set-cookie")
+var credentialHeaders = []string{"authorization", "proxy-authorization", "cookie", "set-cookie"}
 
 // BuiltInHeaders returns the request headers from which the agent sets an attribute without being configured to, in
 // order of precedence. It returns nil for any other attribute.
@@ -61,7 +62,7 @@ func ValidateHeader(name string) error {
 	if len(name) > maxHeaderNameBytes || !httpguts.ValidHeaderFieldName(name) {
 		return fixable.Errorf("invalid header name %q", name).WithRemedy("use letters, digits and hyphens, as in X-Tenant")
 	}
-	if credentialHeaders[strings.ToLower(name)] {
+	if slices.Contains(credentialHeaders, strings.ToLower(name)) {
 		return fixable.Errorf("header %q carries credentials and must not be logged", name).WithRemedy("use another header")
 	}
 	return nil
