@@ -34,7 +34,7 @@ type Trigger struct {
 // filter compiles the Trigger's filter as a Broker of the given class would apply it.
 func (t *Trigger) filter(class string) (*triggerfilter.Filter, error) {
 	if t.compiled == nil && t.compileErr == nil {
-		t.compiled, t.compileErr = triggerfilter.CompileAll(t.effectiveFilters(class))
+		t.compiled, t.compileErr = triggerfilter.Compile(t.effectiveFilters(class)...)
 	}
 	return t.compiled, t.compileErr
 }

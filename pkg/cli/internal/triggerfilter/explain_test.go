@@ -61,7 +61,7 @@ func TestExplain(t *testing.T) {
 		{`{"cesql":"NOT (EXISTS region)"}`, "always"},
 	}
 	for _, test := range tests {
-		filter, err := triggerfilter.Compile(test.filter)
+		filter, err := triggerfilter.Compile([]byte(test.filter))
 		if err != nil {
 			t.Fatalf("%s: %v", test.filter, err)
 		}
@@ -93,7 +93,7 @@ func TestExplainAgreesWithMatches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		filter, err := triggerfilter.Compile(string(filterJSON))
+		filter, err := triggerfilter.Compile(filterJSON)
 		if err != nil {
 			t.Fatal(err)
 		}

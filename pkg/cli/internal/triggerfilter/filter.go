@@ -58,17 +58,9 @@ type node struct {
 // comparator reports whether an attribute's value satisfies an exact, prefix or suffix filter.
 type comparator func(actual, expected string) bool
 
-// Compile parses one element of a Trigger's spec.filters from JSON, such as {"exact": {"team": "risk"}}.
-func Compile(filterJSON string) (*Filter, error) {
-	root, err := compileFilter([]byte(filterJSON))
-	if err != nil {
-		return nil, err
-	}
-	return &Filter{root: root}, nil
-}
-
-// CompileAll parses all of a Trigger's spec.filters. Without filters, every event matches.
-func CompileAll(filters []json.RawMessage) (*Filter, error) {
+// Compile parses elements of a Trigger's spec.filters, such as {"exact": {"team": "risk"}}. Without filters, every
+// event matches.
+func Compile(filters ...json.RawMessage) (*Filter, error) {
 	operands, err := compileEach(filters)
 	if err != nil {
 		return nil, err

@@ -121,7 +121,7 @@ func TestMatchesAgreesWithEventing(t *testing.T) {
 	}
 	for filterJSON, want := range tests {
 		t.Run(filterJSON, func(t *testing.T) {
-			compiled, err := triggerfilter.Compile(filterJSON)
+			compiled, err := triggerfilter.Compile([]byte(filterJSON))
 			if err != nil {
 				t.Fatalf("got error %v, want none", err)
 			}
@@ -153,7 +153,7 @@ func TestCompileRejectsInvalidFilters(t *testing.T) {
 		`{"cesql":"team ="}`,
 		`{"cesql":"team = 'risk"}`,
 	} {
-		if _, err := triggerfilter.Compile(filterJSON); err == nil {
+		if _, err := triggerfilter.Compile([]byte(filterJSON)); err == nil {
 			t.Errorf("Compile(%s): got no error, want one", filterJSON)
 		}
 	}
@@ -161,7 +161,7 @@ func TestCompileRejectsInvalidFilters(t *testing.T) {
 
 func TestErrorForADecimalNamesScale(t *testing.T) {
 	for expression, want := range map[string]bool{"risk > 0.8": true, "(risk<-1.5)": true, "version = 'v1.2' AND": false} {
-		_, err := triggerfilter.Compile(`{"cesql": "` + expression + `"}`)
+		_, err := triggerfilter.Compile([]byte(`{"cesql": "` + expression + `"}`))
 		if err == nil || strings.Contains(err.Error(), "scale: 1000") != want {
 			t.Errorf("%s: got the error %v", expression, err)
 		}

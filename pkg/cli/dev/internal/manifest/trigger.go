@@ -54,11 +54,11 @@ func (m *Manifests) addTrigger(obj *object) error {
 		filtersField = "filter"
 	}
 	for i, filterJSON := range filters {
-		if _, err := triggerfilter.Compile(string(filterJSON)); err != nil {
+		if _, err := triggerfilter.Compile(filterJSON); err != nil {
 			return obj.fieldError(fmt.Sprintf("spec.%s[%d]", filtersField, i), err)
 		}
 	}
-	trigger.Filter, _ = triggerfilter.CompileAll(filters) // Each of them has compiled.
+	trigger.Filter, _ = triggerfilter.Compile(filters...) // Each of them has compiled.
 	if len(filters) > 0 {
 		filtersJSON, _ := json.Marshal(filters) // They have been parsed as JSON already.
 		trigger.FiltersJSON = string(filtersJSON)
