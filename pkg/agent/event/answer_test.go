@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // A client must not be able to keep its answer from a Trigger by filling the metadata with its own values.
@@ -28,6 +30,26 @@ func TestRequestLeavesRoomForAttributesFromTheResponse(t *testing.T) {
 		exchange.Sampled = true
 		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: wholeBody(`{"score":0.99}`)})
 		checkEvent(t, e, map[string]string{"permille": "990", "tenant": strings.Repeat("t", size)})
+	}
+}
+
+func TestErrorDoesNotQuoteACredentialInAnAttribute(t *testing.T) {
+	settings := agentconfig.Settings{Payload: agentconfig.PayloadAll, MaxPayloadBytes: 1 << 10}
+	settings.AddSource("challenge", metadata.Source{ResponseHeader: "WWW-Authenticate"})
+	settings.AddSource("reason", metadata.Source{ResponseField: "reason"})
+	for _, profile := range []agentconfig.Profile{agentconfig.ProfileSidenote, agentconfig.ProfileKServe} {
+		settings.Profile, settings.LogsAllResponses = profile, true
+		builder := event.NewBuilder(settings, event.Pod{})
+		for text, want := range map[string]string{"bad key key-4711": "", "bad key": "bad key"} {
+			request := httptest.NewRequest(http.MethodPost, "/predict", nil)
+			request.Header.Set("X-Api-Key", "key-4711")
+			exchange := builder.NewExchange(request, "id", time.Now())
+			exchange.Sampled = true
+			response := &event.Response{Status: http.StatusUnauthorized, Body: wholeBody(`{"reason":"` + text + `"}`)}
+			response.KeepHeaders(http.Header{"Www-Authenticate": {text}}, []string{"Www-Authenticate"})
+			e, _ := builder.Response(exchange, response)
+			checkEvent(t, e, map[string]string{"challenge": want, "reason": want})
+		}
 	}
 }
 

@@ -53,6 +53,15 @@ func (b *Builder) addFieldAttributes(x *Exchange, values payload.FieldValues) {
 	}
 }
 
+// clearQuotedCredentials empties those values of an error that quote a credential of its request.
+func (x *Exchange) clearQuotedCredentials(values map[string]string) {
+	for key, value := range values {
+		if slices.ContainsFunc(x.redactedRequest.credentials, func(c string) bool { return strings.Contains(value, c) }) {
+			values[key] = ""
+		}
+	}
+}
+
 // withResponseAttributes returns a copy of an exchange that also has the attributes from its response. It is a copy
 // because a held request may be read after its response.
 func (b *Builder) withResponseAttributes(exchange *Exchange) *Exchange {
