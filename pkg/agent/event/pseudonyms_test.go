@@ -70,9 +70,8 @@ func inFrame(message string) string {
 func TestPseudonymizedRequest(t *testing.T) {
 	p := testKey.Pseudonym
 	ada, quoted := p("ada@example.com"), func(value string) string { return strconv.Quote(p(value)) }
-	claudeCode := func(session string) string {
-		return `{"metadata":{"user_id":` + strconv.Quote(`{"device_id":"5e","account_uuid":"","session_id":"`+session+`"}`) + `}}`
-	}
+	agentID := func(session string) string { return `{"device_id":"5e","account_uuid":"","session_id":"` + session + `"}` }
+	claudeCode := func(session string) string { return `{"metadata":{"user_id":` + strconv.Quote(agentID(session)) + `}}` }
 	const letta = `{"user":"user-00000000-0000-4000-8000-000000000000"}`
 	const tensors = `{"user":"ada@example.com","inputs":[{"parameters":{"binary_data_size":12}}]}`
 	for name, test := range map[string]struct {
@@ -100,6 +99,14 @@ func TestPseudonymizedRequest(t *testing.T) {
 			want: map[string]string{"data": `{"user":` + quoted("s") + `,"safety_identifier":` + quoted("s") + `}`},
 		},
 		"coding agent": {body: claudeCode("c4"), want: map[string]string{"data": `{"metadata":{"user_id":` + quoted("5e") + `}}`}},
+		"coding agent in another attribute": {
+			settings: "{redact: {pseudonyms: [enduser]}, fields: {enduser: metadata.user_id}}", body: claudeCode("c4"),
+			want: map[string]string{"data": `{"metadata":{"user_id":` + quoted("5e") + `}}`, "enduser": p(agentID("c4"))},
+		},
+		"coding agent's ID as the session": {
+			settings: userRule + "fields: {sessionid: metadata.user_id}", body: claudeCode("c4"),
+			want: map[string]string{"sessionid": p(agentID("c4"))},
+		},
 		"only its session": {
 			settings: sessionRule, body: claudeCode("c4"), header: http.Header{"X-Claude-Code-Session-Id": {"c4"}},
 			want: map[string]string{"data": claudeCode(p("c4")), "sessionid": p("c4"), listed: "data,sessionid"},

@@ -48,7 +48,7 @@ func NewPseudonymizer(key *pseudonym.Key, attributes []string, fieldOf func(attr
 	}
 	for _, name := range attributes {
 		if path := fieldOf(name); path != "" {
-			p.add(idField{attribute: name}, path)
+			p.add(idField{attribute: name, namesUser: slices.Contains(payload.UserPaths(), path)}, path)
 		}
 	}
 	if slices.Contains(attributes, cloudevent.SessionID) {
@@ -81,13 +81,14 @@ func (p *Pseudonymizer) Rule(attribute string) Rule {
 // Attribute returns what takes the place of an attribute's value. path is the field that it comes from, or "". An
 // attribute that is not named changes too if its field does.
 func (p *Pseudonymizer) Attribute(name, path, value string) string {
-	if field, isReplaced := p.fields[path]; isReplaced {
+	switch field, isReplaced := p.fields[path]; {
+	case field.wrapsSession, isReplaced && name == cloudevent.UserID: // Subscribers normalize no other attribute.
 		return p.replaceField(field, value)
-	}
-	if slices.Contains(p.attributes, name) {
+	case isReplaced, slices.Contains(p.attributes, name):
 		return p.replace(value)
+	default:
+		return value
 	}
-	return value
 }
 
 // Body returns a body with its fields replaced, and the attributes to which those belong. The errors are those of
@@ -135,7 +136,7 @@ func (p *Pseudonymizer) replaceField(field idField, value string) string {
 			return value
 		}
 		return value[:session.Index] + `"` + p.replace(session.Str) + `"` + value[session.Index+len(session.Raw):]
-	case field.attribute != cloudevent.UserID:
+	case !field.namesUser && field.attribute != cloudevent.UserID:
 		return p.replace(value)
 	case payload.NormalizeUser(value) == "" && !isObject:
 		return value // A default ID names nobody.
