@@ -44,9 +44,8 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
 		switch {
-		case claim.Value == "", isSet, b.isDenied(claim.Value):
+		case claim.Value == "", claim.Value == payload.Mask, isSet, b.isDenied(claim.Value):
 		case slices.Contains(listedNames(e, cloudevent.Redacted), name): // The body has a placeholder.
-		case claim.Value == payload.Mask && slices.Contains(listedNames(e, cloudevent.Pseudonyms), name): // No key.
 		case isConfigured(&b.settings, name):
 			// Never fill a configured attribute from the client's body, because subscribers may trust it.
 		case metadata.ValidateValue(claim.Value) != nil:

@@ -206,6 +206,13 @@ func TestPseudonymizedRequest(t *testing.T) {
 	}
 }
 
+// A mask would make all users one, and hide the row from the count of anonymous ones.
+func TestMaskDoesNotBecomeTheUser(t *testing.T) {
+	builder := builderWithKey(t, "{redact: {pseudonyms: [enduser]}, fields: {enduser: user}}", nil)
+	e, _ := builder.Request(exchangeWithHeaders(builder, chatPath, nil), new(wholeBody(`{"user":"ada"}`)))
+	checkEvent(t, builder.Strip(e, event.OmittedSize), map[string]string{"userid": "", "enduser": ""})
+}
+
 func TestPseudonymizedResponse(t *testing.T) {
 	const withUser, refusal = `{"user":"ada"}`, `{"error":{"type":"no quota for ada","message":"ada is over quota"}}`
 	const frame = "data: {\"type\":\"response.created\",\"response\":{\"id\":\"r\",\"user\":%q}}\n\n"
