@@ -205,14 +205,16 @@ func TestAPINamesMissingKeys(t *testing.T) {
 }
 
 func TestRowsWhoseAttributeWasDroppedWithoutAKeyAreAnonymous(t *testing.T) {
-	key, s := newKeyFile(t, "key"), newShop(t, 1)
-	for id, changed := range map[string]string{"dropped": "customer,data", "none": "data"} {
-		s.model.send("request", id, time.Now(), "{}", map[string]string{"sidenotepseudonyms": changed})
+	for field, attribute := range map[string]string{"customer": "customer", "request_id": "requestid", "id": "clientrequestid"} {
+		key, s := newKeyFile(t, "key"), newShop(t, 1)
+		for id, changed := range map[string]string{"dropped": attribute + ",data", "none": "data"} {
+			s.model.send("request", id, time.Now(), "{}", map[string]string{"sidenotepseudonyms": changed, attribute: ""})
+		}
+		s.gateway.send("request", "hers", time.Now(), "{}", map[string]string{attribute: key.Pseudonym(ada)})
+		erase := "erase --yes " + field + "=" + ada + key.flag
+		clitest.CheckResult(t, s.run(erase), 1, "Erased 1 request", `1 request of service "llm"`)
+		clitest.CheckResult(t, s.run(erase+" --allow-anonymous=llm"), 0)
 	}
-	s.gateway.send("request", "hers", time.Now(), "{}", map[string]string{"customer": key.Pseudonym(ada)})
-	erase := "erase --yes customer=" + ada + key.flag
-	clitest.CheckResult(t, s.run(erase), 1, "Erased 1 request", `1 request of service "llm"`)
-	clitest.CheckResult(t, s.run(erase+" --allow-anonymous=llm"), 0)
 }
 
 func TestMaskedUserOfASidecarWithoutAKeyIsAnonymous(t *testing.T) {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,7 +34,11 @@ type AnonymousRows struct {
 func (w *walker) countAnonymous(ctx context.Context) error {
 	// A row is also anonymous if a sidecar without a key has dropped an attribute of the filter.
 	for _, name := range slices.Sorted(maps.Keys(w.request.Filter.Where)) {
-		if attribute := table.ParseField(name).MetadataKey; attribute != "" {
+		for _, field := range table.PseudonymFields(name) {
+			if field == "user_id" || field == "session_id" {
+				continue // Those rows are counted below.
+			}
+			attribute := cmp.Or(table.ParseField(field).MetadataKey, strings.ReplaceAll(field, "_", ""))
 			unkeyed := w.scope().With(table.MetadataField(attribute), "").With(table.UnkeyedMarker(attribute), "true")
 			if err := w.addAnonymous(ctx, unkeyed); err != nil {
 				return err
