@@ -52,20 +52,14 @@ func validatePseudonyms(names []string) error {
 	return nil
 }
 
-// withholdHeaders moves the attributes that the rule names from Headers to WithheldHeaders.
+// withholdHeaders moves the attributes that the rule names from Headers to Sources. A sidecar that does not know the
+// rule omits bodies, but would still send Headers, whereas it ignores Sources.
 func (s *Settings) withholdHeaders() {
-	s.Headers = maps.Clone(s.Headers)
+	s.Headers, s.Sources = maps.Clone(s.Headers), maps.Clone(s.Sources)
 	for _, name := range s.Redact.Pseudonymized() {
 		if header, exists := s.Headers[name]; exists {
-			put(&s.WithheldHeaders, name, header)
+			put(&s.Sources, name, metadata.Source{Header: header})
 			delete(s.Headers, name)
 		}
 	}
-}
-
-func (s *Settings) restoreHeaders() {
-	for name, header := range s.WithheldHeaders {
-		put(&s.Headers, name, header)
-	}
-	s.WithheldHeaders = nil
 }

@@ -39,9 +39,13 @@ func TestPseudonymizedHeadersAreWithheld(t *testing.T) {
 		}
 
 		polled, err := agentconfig.ParseSettings(settings.Marshal())
-		settings.Payload = agentconfig.PayloadAll
-		if err != nil || len(settings.Headers) != 3 || !reflect.DeepEqual(polled, settings) {
-			t.Errorf("by %s: got %+v and %v, want %+v", by, polled, err, settings)
+		if err != nil || len(settings.Headers) != 3 || len(settings.Sources) != 1 || polled.Sampling != settings.Sampling {
+			t.Errorf("by %s: got %+v and %v from %+v", by, polled, err, settings)
+		}
+		for _, want := range settings.RequestAttributes() {
+			if got, _ := polled.Source(want.Name); got != want.Source {
+				t.Errorf("by %s: %s comes from %+v, want %+v", by, want.Name, got, want.Source)
+			}
 		}
 	}
 }

@@ -90,9 +90,6 @@ type Settings struct {
 	// Redact.Keep, because a sidecar of 15bcf525 would omit all bodies for that unknown field, whereas it ignores this
 	// one. Use Restrictions to read both.
 	RedactSources RedactSources `yaml:"redactSources,omitempty" url:"no"`
-	// WithheldHeaders stands in encoded settings for the entries of Headers that Redact.Pseudonyms names. A sidecar that
-	// does not know that rule omits bodies, but would still send headers.
-	WithheldHeaders map[string]string `yaml:"withheldHeaders,omitempty" url:"no"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
 	// AllowsLargeBodies is set along with that default. A large body, which exceeds MaxPayloadBytes but not
@@ -100,8 +97,8 @@ type Settings struct {
 	AllowsLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
-	// SamplingBySource stands for Sampling.By in encoded settings if that names one of Sources or WithheldHeaders. A
-	// sidecar that does not know those would reject all settings for such a name. Only the control plane sets the field.
+	// SamplingBySource stands for Sampling.By in encoded settings if that names one of Sources. A sidecar that does not
+	// know those would reject all settings for such a name. Only the control plane sets the field.
 	SamplingBySource string `yaml:"samplingBySource,omitempty" url:"no"`
 	// UsageEvents adds a usage event for each exchange, whatever Mode and Sampling select.
 	UsageEvents bool `yaml:"usageEvents,omitempty" url:"yes"`
@@ -243,7 +240,7 @@ func (s Settings) Marshal() []byte {
 		s.Payload = PayloadRestricted
 	}
 	s.withholdHeaders()
-	if _, isSource := s.Sources[s.Sampling.By]; isSource || s.WithheldHeaders[s.Sampling.By] != "" {
+	if _, isSource := s.Sources[s.Sampling.By]; isSource {
 		s.Sampling.By, s.SamplingBySource = "", s.Sampling.By
 	}
 	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.
