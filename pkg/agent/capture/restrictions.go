@@ -5,7 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package capture
 
-import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+import (
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
 
 // restrictPending makes the events that still wait comply with new settings.
 func (c *Capture) restrictPending(settings agentconfig.Settings) {
@@ -13,7 +16,7 @@ func (c *Capture) restrictPending(settings agentconfig.Settings) {
 	if c.env.OnSettings != nil {
 		c.env.OnSettings(!c.restrictions.Redact.IsZero() && c.restrictions.Payload != agentconfig.PayloadNone)
 	}
-	builder := c.newBuilder(*c.restrictions)
+	builder := event.NewBuilder(*c.restrictions, c.env.Pod)
 	builder.CountRules(c.redacted.count)
 	c.redacted.setRules(builder.Rules())
 	c.sender.Restrict(builder)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
@@ -43,7 +44,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx, pollPeriodic) })
-			if hasNewKey := c.keyFile.reload(); c.caFile.reload() || hasNewKey {
+			if hasNewKey := c.reloadKey(); c.caFile.reload() || hasNewKey {
 				c.withRecovery(c.applySettings)
 			}
 			// Wait a full interval after each response. The settings server briefly reuses its checks against the API server,
@@ -193,7 +194,7 @@ func (c *Capture) recordSettingsError(err error) {
 // applySettings reconfigures the recorder and the sender with the current settings.
 func (c *Capture) applySettings() {
 	settings := c.currentSettings()
-	builder := c.newBuilder(settings)
+	builder := event.NewBuilder(settings, c.env.Pod)
 	// Restrict first, because the same settings may bring the address that the pending events wait for.
 	c.restrictPending(settings)
 	builder.CountRules(c.redacted.count)
@@ -208,8 +209,11 @@ func (c *Capture) applySettings() {
 		}
 		c.setReportBuilder(builder)
 	}
-	c.checkKey(settings)
-	c.settingsStatus.recordApplied(time.Now(), settings, c.settingsSource)
+	lacksKey := len(settings.Redact.Pseudonyms) > 0 && c.keyErr != nil
+	if lacksKey {
+		c.logger.Error("redact.pseudonyms has no key; dropping those attributes and masking their fields", zap.Error(c.keyErr))
+	}
+	c.settingsStatus.recordApplied(time.Now(), settings, c.settingsSource, lacksKey)
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
 }
 
@@ -220,7 +224,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 	return delivery.Config{
 		Sink:            settings.Sink,
 		NewSinkDelay:    cmp.Or(c.env.PollInterval, defaultPollInterval),
-		Builder:         c.newBuilder(settings),
+		Builder:         event.NewBuilder(settings, c.env.Pod),
 		Delivery:        settings.Delivery,
 		MaxConnsPerSink: c.env.MaxConnsPerSink,
 		OnSent:          c.env.OnSent,

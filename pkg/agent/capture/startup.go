@@ -44,7 +44,7 @@ func (c *Capture) currentSettings() agentconfig.Settings {
 		settings.Payload = agentconfig.PayloadUnconfirmed
 	}
 	// A key shows that pseudonyms are in use, and the unknown settings may ask for them in any attribute.
-	if c.keyFile.key != nil && (settings.IsUnconfirmed || c.fileState != fileKnown) {
+	if c.env.Pod.PseudonymKey != nil && (settings.IsUnconfirmed || c.fileState != fileKnown) {
 		_ = settings.Restrict(agentconfig.PseudonymsFor(settings.RequestAttributeNames())) // An error only bans bodies.
 	}
 	return settings

@@ -34,7 +34,9 @@ func (t *settingsTracker) snapshot() admin.SettingsStatus {
 	return status
 }
 
-func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Settings, source admin.SettingsSource) {
+func (t *settingsTracker) recordApplied(
+	now time.Time, settings agentconfig.Settings, source admin.SettingsSource, lacksKey bool,
+) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.status.Source = source
@@ -45,6 +47,7 @@ func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Sett
 	t.status.Profile = cmp.Or(settings.Profile, agentconfig.ProfileSidenote)
 	t.status.AllowsOptOut = settings.PayloadOptOutHeader != ""
 	t.status.Redacts = !settings.Redact.IsZero()
+	t.status.LacksPseudonymKey = lacksKey
 	t.status.UnknownFields = settings.UnknownFields
 	// An attribute without a value is not sent.
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }
@@ -56,13 +59,6 @@ func (t *settingsTracker) setInvalid(isInvalid bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.status.Invalid = isInvalid
-}
-
-func (t *settingsTracker) setLacksKey(lacksKey bool) (hasChanged bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	hasChanged, t.status.LacksPseudonymKey = lacksKey != t.status.LacksPseudonymKey, lacksKey
-	return hasChanged
 }
 
 func (t *settingsTracker) setTooLarge(isTooLarge bool) {
