@@ -98,15 +98,19 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	flags.Target = &url.URL{Scheme: "http", Host: modelAddress}
 	flags.ProbePath = forwardedProbePath(readinessProbe)
 	if tokens := a.tokenProjections(); len(tokens) > 0 {
-		mountTokens(pod, &container, tokens)
+		projected := &corev1.ProjectedVolumeSource{Sources: tokens}
+		mount(pod, &container, tokensVolumeName, tokensMountPath, corev1.VolumeSource{Projected: projected})
 		flags.TokenDir = tokensMountPath
 	}
 	if a.MountsPseudonymKey {
-		mountPseudonymKey(pod, &container)
+		// It is optional, so that a missing Secret stops no model. The kubelet adds the file once the Secret exists.
+		secret := &corev1.SecretVolumeSource{SecretName: agentconfig.PseudonymSecretName, Optional: new(true)}
+		mount(pod, &container, keyVolumeName, keyMountPath, corev1.VolumeSource{Secret: secret})
 		flags.PseudonymKeyFile = keyMountPath + "/" + agentconfig.PseudonymSecretKey
 	}
 	if a.Spool != nil && a.Spool.SizeLimit != nil {
-		mountSpool(pod, &container, *a.Spool.SizeLimit)
+		emptyDir := &corev1.EmptyDirVolumeSource{SizeLimit: new(a.Spool.SizeLimit.DeepCopy())}
+		mount(pod, &container, spoolVolumeName, spoolMountPath, corev1.VolumeSource{EmptyDir: emptyDir})
 		reserveEphemeralStorage(pod, &container, *a.Spool.SizeLimit)
 		flags.SpoolDir = spoolMountPath
 		// Leave a quarter for filesystem overhead, which also counts toward the volume's size limit.
@@ -217,39 +221,11 @@ func tokenProjection(path, audience string) corev1.VolumeProjection {
 	}
 }
 
-func mountTokens(pod *corev1.PodSpec, agent *corev1.Container, tokens []corev1.VolumeProjection) {
-	pod.Volumes = append(pod.Volumes, corev1.Volume{
-		Name:         tokensVolumeName,
-		VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: tokens}},
-	})
-	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
-		Name:      tokensVolumeName,
-		MountPath: tokensMountPath,
-		ReadOnly:  true,
-	})
-}
-
-// mountPseudonymKey mounts the Secret as optional, so that a missing one stops no model. The kubelet adds the file once
-// the Secret exists.
-func mountPseudonymKey(pod *corev1.PodSpec, agent *corev1.Container) {
-	secret := &corev1.SecretVolumeSource{SecretName: agentconfig.PseudonymSecretName, Optional: new(true)}
-	pod.Volumes = append(pod.Volumes, corev1.Volume{Name: keyVolumeName, VolumeSource: corev1.VolumeSource{Secret: secret}})
-	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
-		Name:      keyVolumeName,
-		MountPath: keyMountPath,
-		ReadOnly:  true,
-	})
-}
-
-func mountSpool(pod *corev1.PodSpec, agent *corev1.Container, sizeLimit resource.Quantity) {
-	pod.Volumes = append(pod.Volumes, corev1.Volume{
-		Name:         spoolVolumeName,
-		VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(sizeLimit.DeepCopy())}},
-	})
-	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
-		Name:      spoolVolumeName,
-		MountPath: spoolMountPath,
-	})
+// mount adds a volume to the pod and to the agent, which can write only to an emptyDir.
+func mount(pod *corev1.PodSpec, agent *corev1.Container, name, path string, source corev1.VolumeSource) {
+	pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: source})
+	volumeMount := corev1.VolumeMount{Name: name, MountPath: path, ReadOnly: source.EmptyDir == nil}
+	agent.VolumeMounts = append(agent.VolumeMounts, volumeMount)
 }
 
 func isAgentVolume(volume corev1.Volume) bool {
