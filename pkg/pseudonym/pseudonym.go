@@ -105,20 +105,19 @@ func (k *Key) Pseudonym(value string) string {
 
 // Is reports whether the whole of value has the form of a pseudonym.
 func Is(value string) bool {
-	_, ok := KeyID(value)
-	return ok
+	return KeyID(value) != ""
 }
 
-// KeyID returns the ID of the key that has made a pseudonym. ok is false if value is no pseudonym.
-func KeyID(value string) (id string, ok bool) {
+// KeyID returns the ID of the key that has made a pseudonym, or "" if value is none.
+func KeyID(value string) string {
 	if len(value) != Length || !strings.HasPrefix(value, Prefix) {
-		return "", false
+		return ""
 	}
 	id, mac, _ := strings.Cut(value[len(Prefix):], "_")
 	if !IsKeyID(id) || !isHex(mac) {
-		return "", false
+		return ""
 	}
-	return id, true
+	return id
 }
 
 // IsKeyID reports whether id has the form of a key's ID.

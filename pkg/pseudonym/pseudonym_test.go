@@ -41,8 +41,8 @@ func TestFrozenPseudonyms(t *testing.T) {
 			t.Errorf("Pseudonym(%q) = %q, want %q", value, got, want)
 		}
 	}
-	if id, ok := KeyID(ada); !ok || id != key.ID() || id != "21fb27e7" {
-		t.Errorf("KeyID() = %q, %t, and the key's ID is %q", id, ok, key.ID())
+	if id := KeyID(ada); id != key.ID() || id != "21fb27e7" {
+		t.Errorf("KeyID() = %q, and the key's ID is %q", id, key.ID())
 	}
 }
 

@@ -23,8 +23,7 @@ const maxMissingKeys = 20
 // keyIDs returns one entry for each value: the ID of its key, or "" if it is no pseudonym.
 func keyIDs(values []string) (ids []string) {
 	for _, value := range values {
-		id, _ := pseudonym.KeyID(value)
-		ids = append(ids, id)
+		ids = append(ids, pseudonym.KeyID(value))
 	}
 	return ids
 }
@@ -53,7 +52,7 @@ func (t Table) FindMissingKeys(ctx context.Context, filter table.Filter, accepte
 		}
 		known := slices.Concat(given, accepted)
 		note := func(value string) {
-			id, _ := pseudonym.KeyID(value)
+			id := pseudonym.KeyID(value)
 			if !slices.Contains(known, id) && !slices.Contains(missing, id) && len(missing) < maxMissingKeys {
 				missing = append(missing, id)
 			}
