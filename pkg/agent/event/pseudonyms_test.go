@@ -70,7 +70,9 @@ func inFrame(message string) string {
 func TestPseudonymizedRequest(t *testing.T) {
 	p := testKey.Pseudonym
 	ada, quoted := p("ada@example.com"), func(value string) string { return strconv.Quote(p(value)) }
-	agentID := func(session string) string { return `{"device_id":"5e","account_uuid":"","session_id":"` + session + `"}` }
+	agentID := func(session string) string {
+		return `{"device_id":"5e","account_uuid":"","session_id":"` + session + `"}`
+	}
 	claudeCode := func(session string) string { return `{"metadata":{"user_id":` + strconv.Quote(agentID(session)) + `}}` }
 	const letta = `{"user":"user-00000000-0000-4000-8000-000000000000"}`
 	const tensors = `{"user":"ada@example.com","inputs":[{"parameters":{"binary_data_size":12}}]}`
