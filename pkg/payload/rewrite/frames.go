@@ -78,16 +78,16 @@ func (p *pass) readLenient(text string, from origin) []edit {
 	defer p.releaseTape(tape)
 	w := p.newWalker(text, from)
 	w.isStream = isStream
-	for document := range p.lenientDocuments(tape, text) {
+	for document := range p.lenientDocuments(tape, text, 0) {
 		w.walkDocument(document, scope{})
 	}
 	return w.finish()
 }
 
-// lenientDocuments yields the objects and arrays of a text, whatever is between them, until the pass fails.
-func (p *pass) lenientDocuments(tape *jsonview.Tape, text string) iter.Seq[jsonview.Value] {
+// lenientDocuments yields the objects and arrays of text[from:], whatever is between them, until the pass fails.
+func (p *pass) lenientDocuments(tape *jsonview.Tape, text string, from int) iter.Seq[jsonview.Value] {
 	return func(yield func(jsonview.Value) bool) {
-		for start := 0; p.err == nil; {
+		for start := from; p.err == nil; {
 			distance := strings.IndexAny(text[start:], "{[")
 			if distance < 0 {
 				return

@@ -71,12 +71,18 @@ func (r pathReader) read(data []byte) []edit {
 	e := &editor{pass: r.pass, text: jsonview.View(data)}
 	// A client can give JSON any content type.
 	switch kind := bodyparse.Sniff(r.source.Body.ContentType, data); {
-	case kind == bodyparse.Events, kind != bodyparse.Multipart && jsonview.StartsWithContainer(e.text):
-		tape := r.newTape()
-		defer r.releaseTape(tape)
-		for document := range r.lenientDocuments(tape, e.text) {
-			r.walk(e, document, r.paths)
+	case kind == bodyparse.Events:
+		// Read each event alone, because a quote in one with plain text would hide the fields of the next.
+		start := 0
+		for line := range bodyparse.EventLines(e.text) {
+			if line.Start == line.End {
+				r.readDocuments(e, start, line.End)
+				start = line.End
+			}
 		}
+		r.readDocuments(e, start, len(e.text))
+	case kind != bodyparse.Multipart && jsonview.StartsWithContainer(e.text):
+		r.readDocuments(e, 0, len(e.text))
 	case kind == bodyparse.Multipart:
 		for part := range bodyparse.FormParts(e.text) {
 			if !part.IsFile {
@@ -91,6 +97,14 @@ func (r pathReader) read(data []byte) []edit {
 		}
 	}
 	return e.edits
+}
+
+func (r pathReader) readDocuments(e *editor, start, end int) {
+	tape := r.newTape()
+	defer r.releaseTape(tape)
+	for document := range r.lenientDocuments(tape, e.text[:end], start) {
+		r.walk(e, document, r.paths)
+	}
 }
 
 func (r pathReader) walk(e *editor, value jsonview.Value, at *Paths) {
