@@ -132,7 +132,7 @@ func SessionPaths() []string {
 	nest := func(parents, children []string) []string { return expandPatterns(parents, children, children...) }
 	paths := nest([]string{"status.message", "history.*"}, []string{A2ASessionField, "context_id"})
 	paths = nest([]string{"message", "task", "tasks.*", "statusUpdate", "artifactUpdate"}, paths)
-	return nest([]string{"params", "result"}, paths)
+	return nest([]string{"params", "result", "*.params", "*.result"}, paths)
 }
 
 func (a2a) readClaims(request gjson.Result) Claims {

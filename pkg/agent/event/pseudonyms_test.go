@@ -234,6 +234,10 @@ func TestPseudonymizedResponse(t *testing.T) {
 			settings: sessionRule, target: "/message:send", request: "{}", response: fmt.Sprintf(task, "ada"),
 			want: map[string]string{"data": fmt.Sprintf(task, ada), listed: "data,sessionid"},
 		},
+		"batch of JSON-RPC": {
+			settings: sessionRule, target: "/", request: "{}", response: "[" + fmt.Sprintf(task, "ada") + "]",
+			want: map[string]string{"data": "[" + fmt.Sprintf(task, ada) + "]"},
+		},
 		"frame after plain text": {
 			target: predictPath, request: withUser, response: "data: [\"a\r\n\r\ndata: " + withUser + "\n\n",
 			want: map[string]string{"data": "data: [\"a\r\n\r\ndata: {\"user\":\"" + ada + "\"}\n\n"},
