@@ -40,7 +40,7 @@ func TestMountedKeySparesTheRevision(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 	settings := c.pollSettings("iris")
 	c.assertEqual("pseudonyms", settings.Redact.Pseudonyms, []string{"userid", "sessionid"})
-	c.assertEqual("headers", settings.Headers, map[string]string{"userid": "X-User"})
+	c.assertEqual("header", settings.Sources["userid"].Header, "X-User")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 	c.assertCondition("pseudonyms", apis.ConditionReady, "True")
 
