@@ -60,3 +60,14 @@ func TestKServeMetadataHasTheHeadersOfSources(t *testing.T) {
 		checkEvent(t, e, map[string]string{"metadata": `{"X-User":["bob@example.com"]}`})
 	}
 }
+
+func TestValueThatItsNeighborNamesIsMasked(t *testing.T) {
+	builder := builderFor(t, "{redact: {fields: [salary]}, sources: {a: {field: fact.value}, b: {responseField: fact.value}}}")
+	for name, want := range map[string]string{"salary": "***", "age": "51"} {
+		body := `{"fact":{"name":"` + name + `","value":51}}`
+		exchange := startExchange(builder, "/predict")
+		builder.Request(exchange, new(wholeBody(body)))
+		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: wholeBody(body)})
+		checkEvent(t, e, map[string]string{"a": want, "b": want})
+	}
+}
