@@ -372,3 +372,18 @@ func TestEraseNeedsAnExplicitCluster(t *testing.T) {
 	}
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 request")
 }
+
+func TestEraseListsThePhraseWithDigitsBetweenItsWords(t *testing.T) {
+	source := clitest.NewTable(t)
+	for id, body := range map[string]string{
+		"plain": "Erika Mustermann", "numbered": "11 Dear Erika\n12 Mustermann", "footnote": "Erika[1] Mustermann",
+		"address": "Elm Lane 5, 10115 Berlin", "order": "Order 1057", "stranger": "Erika 1 or Max Mustermann",
+	} {
+		source.AddRequest(id, "text/plain", body)
+	}
+	erase := "erase --yes --max-delete=9 --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, erase+" Erika Mustermann"), 1, "Erased 1 ", "digits between", "=numbered", "=footnote")
+	clitest.CheckResult(t, cli.Run(t, erase+" Erika Mustermann --allow-linked"), 0, "Erased 0 ")
+	clitest.CheckResult(t, cli.Run(t, erase+" Elm Lane 5 Berlin"), 1, "Erased 0 ", "=address")
+	clitest.CheckResult(t, cli.Run(t, erase+" order 57"), 0, "Erased 0 ")
+}

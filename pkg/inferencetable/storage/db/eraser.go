@@ -129,12 +129,15 @@ type finding struct {
 
 // doubts describes the rows that do not match a text, but may contain it.
 type doubts struct {
-	opaqueBodies int
-	undecoded    []*table.Exchange
+	opaqueBodies            int
+	undecoded, acrossDigits []*table.Exchange
 }
 
 func (e *eraseJob) findDoubts(ctx context.Context, set rowset.RowSet, unmatched rowset.Selection) (d doubts, err error) {
 	if d.opaqueBodies, err = e.matcher.CountOpaqueBodies(ctx, set, unmatched); err != nil {
+		return doubts{}, err
+	}
+	if d.acrossDigits, err = e.matcher.FindAcrossDigits(ctx, set, unmatched); err != nil {
 		return doubts{}, err
 	}
 	d.undecoded, err = e.matcher.FindUndecoded(ctx, set, unmatched)
@@ -145,6 +148,9 @@ func (e *eraseJob) report(d doubts) {
 	e.result.OpaqueBodies += d.opaqueBodies
 	for _, x := range d.undecoded {
 		e.result.Kept = append(e.result.Kept, erasure.NewKeptExchange(x, erasure.KeptUndecodedText))
+	}
+	for _, x := range d.acrossDigits {
+		e.result.Kept = append(e.result.Kept, erasure.NewKeptExchange(x, erasure.KeptAcrossDigits))
 	}
 }
 

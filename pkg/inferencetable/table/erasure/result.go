@@ -97,6 +97,7 @@ const (
 	KeptOtherUser    KeptReason = "a hop or a GET that names another user"
 	KeptSessionTurn  KeptReason = "a later turn of the same session"
 	KeptPossibleTurn KeptReason = "a later turn of a conversation without a session ID, which strangers can share"
+	KeptAcrossDigits KeptReason = "a row that has the text with digits between its words"
 	// KeptIndirect is for an exchange that is reachable only through a kept exchange, or through too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
 	// KeptUndecodedText and KeptNumericUser are for rows that would match if this release had stored them.

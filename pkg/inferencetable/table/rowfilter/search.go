@@ -73,6 +73,28 @@ func (s *Search) conditions() []condition {
 	return conditions
 }
 
+// FindAcrossDigits returns the rows that have the filter's phrase with digits between its words, as when a numbered line
+// ends in the middle of a name. Pass the rows that do not match. The result has [table.ShortColumns].
+func (m *Matcher) FindAcrossDigits(
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) ([]*table.Exchange, error) {
+	if m.search == nil {
+		return nil, nil
+	}
+	term := m.search.Terms[0].AcrossDigits() // An erasure has one term.
+	if term == nil {
+		return nil, nil
+	}
+	rows, err := m.SelectWithoutWords(ctx, set, rows)
+	if err == nil {
+		rows, err = (&Search{Terms: search.Terms{term}}).conditions()[0].apply(ctx, set, rows)
+	}
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	return set.Read(ctx, rows, table.ShortColumns)
+}
+
 var bodyColumns = []*table.Column{
 	table.MustColumn("request"), table.MustColumn("request_binary"),
 	table.MustColumn("response"), table.MustColumn("response_binary"),

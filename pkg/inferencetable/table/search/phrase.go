@@ -45,7 +45,7 @@ func checkPhraseLength(text string) error {
 	return nil
 }
 
-func newPhrase(text string) (phrase, error) {
+func newPhrase(text string, skipsDigits bool) (phrase, error) {
 	if err := checkPhraseLength(text); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func newPhrase(text string) (phrase, error) {
 		if len(words) == 0 {
 			words = []string{form}
 		}
-		p = append(p, newPhraseAutomaton(words))
+		p = append(p, newPhraseAutomaton(words, skipsDigits))
 	}
 	return p, nil
 }
@@ -101,9 +101,11 @@ type phraseAutomaton struct {
 	asciiStates [utf8.RuneSelf]stateSet
 	// gapStates marks the states that match the characters between two words. gapEnds marks the last of each run.
 	gapStates, gapEnds stateSet
+	// digitGaps marks the gap states that also match a digit. Only [Term.AcrossDigits] has any.
+	digitGaps stateSet
 }
 
-func newPhraseAutomaton(words []string) *phraseAutomaton {
+func newPhraseAutomaton(words []string, skipsDigits bool) *phraseAutomaton {
 	stateCount := (len(words) - 1) * maxGapLength
 	for _, word := range words {
 		stateCount += utf8.RuneCountInString(word)
@@ -116,11 +118,12 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 		charStates: make(map[rune]stateSet),
 		gapStates:  newSet(),
 		gapEnds:    newSet(),
+		digitGaps:  newSet(),
 	}
 
 	longest := slices.MaxFunc(words, func(a, b string) int { return len(a) - len(b) })
 	if len(words[0]) < min(len(longest), minSelectiveBytes) {
-		a.longestWord = newPhraseAutomaton([]string{longest})
+		a.longestWord = newPhraseAutomaton([]string{longest}, false)
 	}
 
 	state := 0
@@ -128,6 +131,9 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 		if i > 0 {
 			for range maxGapLength {
 				a.gapStates.add(state)
+				if first, _ := utf8.DecodeRuneInString(word); skipsDigits && !unicode.IsDigit(first) {
+					a.digitGaps.add(state)
+				}
 				state++
 			}
 			a.gapEnds.add(state - 1)
@@ -239,11 +245,14 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 	} else if wordStates = a.charStates[r]; wordStates != nil {
 		shift = uint(max(len(expansions()[r]), 1))
 	}
-	fitsGap := len(active) > 0 && !unicode.IsLetter(r) && !unicode.IsDigit(r)
+	fitsGap := len(active) > 0 && !unicode.IsLetter(r)
 	if wordStates == nil && !fitsGap {
 		return false
 	}
-	isSpace := fitsGap && unicode.IsSpace(r)
+	isSpace, gaps := fitsGap && unicode.IsSpace(r), a.gapStates
+	if unicode.IsDigit(r) {
+		gaps = a.digitGaps
+	}
 
 	slot := position % searchSlots
 	target := s.states[slot*len(a.gapStates):][:len(a.gapStates)]
@@ -258,7 +267,7 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 			allowed = wordStates[i]
 		}
 		if fitsGap {
-			allowed |= a.gapStates[i]
+			allowed |= gaps[i]
 		}
 		next := (current<<shift | shiftCarry) & allowed
 		shiftCarry = current >> (64 - shift)

@@ -23,7 +23,7 @@ import (
 
 func mustPhrase(t testing.TB, text string) phrase {
 	t.Helper()
-	p, err := newPhrase(text)
+	p, err := newPhrase(text, false)
 	if err != nil {
 		t.Fatal(err)
 	}

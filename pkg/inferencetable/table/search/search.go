@@ -146,7 +146,7 @@ type Term struct {
 }
 
 func newTerm(text string) (*Term, error) {
-	wanted, err := newPhrase(text)
+	wanted, err := newPhrase(text, false)
 	if err != nil {
 		return nil, err
 	}
@@ -160,6 +160,17 @@ func newTerm(text string) (*Term, error) {
 		isShort:   len(wanted) == 1 && len(text) < MinDistinctiveChars,
 		isNumeric: isASCII && !strings.ContainsFunc(text, unicode.IsLetter),
 	}, nil
+}
+
+// AcrossDigits returns a term whose words can also be separated by digits, such as a line number or a postal code. A
+// number gets no digits in front, so "order 57" still misses "Order 1057". It returns nil for a single word.
+func (t *Term) AcrossDigits() *Term {
+	if len(strings.Fields(t.text)) < 2 {
+		return nil
+	}
+	wider := *t
+	wider.phrase, _ = newPhrase(t.text, true) // newTerm has checked the length.
+	return &wider
 }
 
 // String returns the term as it was written, without quotes.
