@@ -52,6 +52,19 @@ func TestEraseByTextListsTheHopsThatItKeeps(t *testing.T) {
 	}
 }
 
+func TestEraseByUserOrSessionListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
+	for _, filter := range []string{"session_id=s1", "user_id=ada --allow-anonymous=all"} {
+		s, start := newShop(t, 1), time.Now().Add(-time.Minute)
+		for n, request := range []string{`"user":"ada"`, `"previous_response_id":"resp_0"`, `"user":"bo"`} {
+			at, id := start.Add(time.Duration(n)*time.Second), fmt.Sprint(n+1)
+			attributes := map[string]string{"subject": "/v1/responses", "sessionid": "s" + id}
+			s.model.send("request", id, at, `{"model":"m","input":"Hello",`+request+"}", attributes)
+			s.model.send("response", id, at, fmt.Sprintf(`{"id":"resp_%d","object":"response","output":[]}`, n), attributes)
+		}
+		s.checkKept(s.run("erase --yes "+filter), "a later turn", "llm-2")
+	}
+}
+
 func TestEraseByTextListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
 	const previous = `"previous_response_id":"resp_%d","input":"Go on"`
 	for name, test := range map[string]struct {

@@ -121,8 +121,7 @@ func (w *walker) walk(ctx context.Context) error {
 	if err == nil && w.isLarge {
 		err = w.followDerivedOfAllMatches(ctx)
 	}
-	// This reads every body at an endpoint. A user's or session's later turns match, or are counted as anonymous.
-	if err == nil && (w.request.Filter.HasWords() || !w.matcher.HasIdentity()) {
+	if err == nil {
 		err = w.keepLaterTurns(ctx)
 	}
 	if err == nil {
