@@ -116,7 +116,7 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 	if err != nil {
 		return false, err
 	}
-	var requests, run, longestRun, turns int
+	var requests, run, longestRun, turns, baselineRequests int
 	var previous table.Timestamp
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: maxRows}
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
@@ -126,7 +126,7 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 		case turns == maxTurns:
 			return false, nil
 		case !candidate.Matches(x):
-			turns, run = turns+min(run, 1), 0
+			baselineRequests, turns, run = baselineRequests+1, turns+min(run, 1), 0
 		case x.Time != previous: // Requests with the same time have no order.
 			requests, run, previous = requests+1, run+1, x.Time
 			longestRun = max(longestRun, run)
@@ -135,7 +135,9 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 	// A canary with a large share has long runs by chance. So the run must have most of its requests, or the baseline
 	// must have missed minMissedRequests turns in it.
 	isUnusual := longestRun*max(turns, minMissedRequests) >= minMissedRequests*(requests-longestRun)
-	return longestRun >= minMissedRequests && isUnusual, nil
+	// Beside such a canary, the baseline's requests come singly. If they too come in runs, the traffic went back and forth.
+	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns
+	return longestRun >= minMissedRequests && (isUnusual || isAlternating), nil
 }
 
 func (c *Comparison) queryEnd() time.Time {

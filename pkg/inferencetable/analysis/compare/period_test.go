@@ -131,6 +131,16 @@ func TestSwitchOfAllTrafficComparesAllRequests(t *testing.T) {
 	}
 }
 
+func TestRepeatedSwitchesDoNotPass(t *testing.T) {
+	for attempts := 2; attempts <= 5; attempts++ {
+		phases := slices.Repeat([]phase{{600, 0}, {600, 1}}, attempts)
+		c := compareRevisions(t, roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases...), "a-1", "a-2")
+		if _, err := c.Gate(); err == nil || !c.Pairs[0].Period.IsSequential {
+			t.Errorf("%d attempts: got %q and the error %v, want different times", attempts, c.Pairs[0].Summary, err)
+		}
+	}
+}
+
 // The promise: a young canary beside its baseline has too few requests, although the service has become slower. With a
 // large share, it often gets 20 requests in a row.
 func TestYoungCanaryHasTooFewRequests(t *testing.T) {
