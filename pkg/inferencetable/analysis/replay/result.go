@@ -9,7 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // These are the possible outcomes of a replayed request, as stored in the "outcome" column.
@@ -55,11 +59,16 @@ type Result struct {
 }
 
 // IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay. Plain text
-// or an empty body from an unknown API may be no answer.
+// or an empty body from an unknown API may be no answer, and so may JSON without predictions from a known one.
 func IsRecovered(recorded, replayed *table.Exchange) bool {
-	isNew := replayed.Outcome == OutcomeNew && recorded.HasFailed() && !recorded.IsCancelled()
-	isTable := strings.HasPrefix(replayed.ResponseType, "text/csv")
-	return isNew && responseForm(replayed) != formEmpty && (isTable || responseForm(replayed) != formText)
+	if replayed.Outcome != OutcomeNew || !recorded.HasFailed() || recorded.IsCancelled() {
+		return false
+	}
+	form := responseForm(replayed)
+	if form == formJSON && payload.ForPath(replayed.Path).Family() == payload.FamilyPredictive {
+		return jsonview.FirstField(gjson.Parse(replayed.Response), "predictions", "outputs").Exists()
+	}
+	return form != formEmpty && (form != formText || strings.HasPrefix(replayed.ResponseType, "text/csv"))
 }
 
 // Failure is the reason why a request has no usable response.

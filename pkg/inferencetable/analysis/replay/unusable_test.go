@@ -94,6 +94,8 @@ func TestNonAnswerIsNeverRecovered(t *testing.T) {
 		{known, "Service is starting", OutcomeFailedBefore, false},
 		{"/v2/models/m/infer", "Service is starting", OutcomeFailedBefore, false},
 		{known, `{"predictions":[1]}`, OutcomeNew, true},
+		{known, `{"status":"starting"}`, OutcomeNew, false},
+		{"/v2/models/m/infer", `{"outputs":[{"name":"y","data":[1]}]}`, OutcomeNew, true},
 		{own, "", OutcomeNew, false},
 		{own, "Service is starting", OutcomeNew, false},
 		{own, `{"label":"cat"}`, OutcomeNew, true},
