@@ -45,7 +45,7 @@ type readLine struct {
 	Time               time.Time
 	Msg, Reader, Route string
 	Fields, IDs        []string
-	Rows, Groups       int
+	Rows               int
 }
 
 // secret matches the texts of the rows, the values of the filters and the token of these tests.
@@ -144,9 +144,10 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 		"GET /api/v1/completeness":           {query: "since=1h"},
 		"POST /api/v1/scores":                {body: `{"exchange":"turn-1","name":"a","value":1,"id":"a"}`},
 		"POST /api/v1/replays":               {contentType: cbor, body: noRows},
-		"GET /api/internal/scores/search":    {query: "text=parcel", want: "read"},
-		"POST /api/internal/scores/search":   {query: "text=parcel", want: "read"},
-		"POST /api/internal/halves/drop":     {contentType: cbor, body: noRows},
+		"GET /api/internal/scores/search":    {query: "text=parcel"},
+		"POST /api/internal/scores/search":   {query: "text=parcel"},
+		"POST /api/internal/halves/drop":     {contentType: cbor, body: noRows, want: "erase"},
+		"POST /api/internal/caches/purge":    {want: "erase"},
 		"DELETE /api/v1/exchanges":           {query: "user_id=parcel&max_delete=1", want: "erase"},
 		"DELETE /api/internal/exchanges":     {query: "user_id=parcel&max_delete=1", want: "erase"},
 		"POST /api/internal/exchanges/erase": {contentType: cbor, body: noRows, want: "erase"},
@@ -191,7 +192,7 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 				continue
 			}
 			isRight := len(lines) == 1 && lines[0].Msg == want && lines[0].Route == pattern && lines[0].Reader == reader &&
-				(want == "erase" || lines[0].Groups > 0 || len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs))
+				(want == "erase" || len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs))
 			if !isRight {
 				t.Errorf("%s for %s: got the lines %+v, want %q", pattern, reader, lines, want)
 			}
@@ -264,7 +265,7 @@ func TestLineOfARead(t *testing.T) {
 		}
 	}
 
-	search := s.uiURL + "/api/v1/search?search=parcel&topic=parcels&service!=parcel&_projection=short"
+	search := s.uiURL + "/api/v1/search?search=parcel&topic=shipping&service!=parcel&_projection=short"
 	check("GET", search, readLine{
 		Msg: "read", Reader: "127.0.0.1", Route: "GET /api/v1/search", Fields: []string{"search", "service", "topic"},
 		Rows: 101, IDs: ids[:100],

@@ -130,7 +130,7 @@ func (s *runningServer) sendWith(replaced http.Header, kind, correlationID, body
 		"Ce-Type":          {"io.kubeflow.serving.inference." + kind},
 		"Ce-Subject":       {"/v1/chat/completions"},
 		"Ce-Namespace":     {"team-a"},
-		"Ce-Topic":         {"parcels"},
+		"Ce-Topic":         {"shipping"},
 		"Ce-Correlationid": {correlationID},
 	}
 	maps.Copy(header, replaced)

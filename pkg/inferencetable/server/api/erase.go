@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
@@ -155,6 +156,7 @@ func (s *Server) streamErasure(
 	go func() {
 		var err error
 		result, err = erase(s.Budget.Background(r.Context()), report)
+		readlog.Erased(r.Context(), result.Exchanges)
 		if err != nil && !errors.Is(err, table.ErrInvalid) {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}

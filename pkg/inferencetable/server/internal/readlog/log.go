@@ -12,14 +12,12 @@ import (
 	"hash/maphash"
 	"io"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -28,8 +26,8 @@ import (
 )
 
 const (
-	// maxListed bounds the IDs and the field names of a line, and maxTextBytes each text in it.
-	maxListed, maxTextBytes = 100, 256
+	// maxIDs bounds the IDs of a line, and maxIDBytes each of them.
+	maxIDs, maxIDBytes = 100, 256
 	// maxRemembered bounds the rows that are known not to be new. It exceeds the rows of a download.
 	maxRemembered = 1 << 14
 	// maxDelay is how long a read can stay unrecorded while its response goes on, as a tail does for days.
@@ -41,7 +39,7 @@ var seed = maphash.MakeSeed()
 // Log writes the lines. It does not use the server's logger, which drops lines under load.
 type Log struct {
 	logger *slog.Logger
-	// shown has a hash of each reader, view and item that a live page has shown.
+	// shown has a hash of each view and row that a list has shown.
 	shown *lru.Cache[[2]uint64, struct{}]
 }
 
@@ -61,8 +59,8 @@ func (l *Log) Wrap(next http.Handler, proxy netip.Prefix, userHeader string) htt
 			if user := strings.Join(r.Header.Values(userHeader), ", "); user != "" && proxy.Contains(peer.Addr().Unmap()) {
 				rec.reader = user
 			}
-			defer rec.flush()
 			r = r.WithContext(context.WithValue(r.Context(), recordKey{}, rec))
+			defer update(r.Context(), (*record).flush)
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -78,19 +76,12 @@ type record struct {
 	mu    sync.Mutex
 	route string
 	// filter is never logged: only the names of its fields are.
-	filter         table.Filter
-	isLive, isPoll bool
-	timer          *time.Timer
-	reads
-}
-
-// reads is what the next line will say.
-type reads struct {
-	rows, groups int
-	ids          []string
-	isErasure    bool
-	// items has the hashes of the rows and groups, because a page can read one several times.
-	items map[uint64]bool
+	filter table.Filter
+	// rows and ids are what the next line will say. isCounted has the rows' hashes, because a page can read one twice.
+	rows      int
+	ids       []string
+	isCounted map[uint64]bool
+	timer     *time.Timer
 }
 
 // update changes the record of a request, if it has one.
@@ -107,33 +98,55 @@ func Describe(r *http.Request, filter table.Filter) {
 	update(r.Context(), func(rec *record) { rec.route, rec.filter = r.Pattern, filter })
 }
 
-// MarkLive says that the page refreshes itself. A poll gets no line if the log has one for all that it shows. The log
-// decides that by its own memory, because any client can claim to poll.
-func MarkLive(ctx context.Context, isPoll bool) {
-	update(ctx, func(rec *record) { rec.isLive, rec.isPoll = true, isPoll })
-}
-
-// rowVersion identifies what a row shows. A row is new again once its response has arrived.
-type rowVersion struct {
-	key         table.Key
-	hasResponse bool
-}
-
 // Add records that the response has a row.
 func Add(ctx context.Context, x *table.Exchange) {
 	update(ctx, func(rec *record) {
-		// Do not hash the rest of a long stream, which repeats no row.
-		if len(rec.items) == maxRemembered || rec.remember(maphash.Comparable(seed, rowVersion{x.Key(), x.Failed != nil})) {
-			if rec.rows++; len(rec.ids) < maxListed {
-				rec.ids = append(rec.ids, clean(x.CorrelationID))
+		if rec.timer == nil {
+			rec.isCounted = make(map[uint64]bool)
+			rec.timer = time.AfterFunc(maxDelay, func() { update(ctx, (*record).flush) })
+		}
+		if len(rec.isCounted) < maxRemembered { // Do not hash the rest of a long stream, which repeats no row.
+			hash := hashRow(x)
+			if rec.isCounted[hash] {
+				return
 			}
+			rec.isCounted[hash] = true
+		}
+		if rec.rows++; len(rec.ids) < maxIDs {
+			rec.ids = append(rec.ids, strings.Clone(strutil.Truncate(x.CorrelationID, maxIDBytes)))
 		}
 	})
 }
 
-// Reset forgets the reads so far. It is for a handler that knows which rows it shows, and passes them to [Add].
-func Reset(ctx context.Context) {
-	update(ctx, func(rec *record) { rec.reads = reads{} })
+// hashRow identifies what a row shows. A row is new again once its response has arrived.
+func hashRow(x *table.Exchange) uint64 {
+	type version struct {
+		key         table.Key
+		hasResponse bool
+	}
+	return maphash.Comparable(seed, version{x.Key(), x.Failed != nil})
+}
+
+// AddList records the rows of a list. A poll gets no line if the reader has been shown them all. The log decides that
+// by its own memory, because any client can claim to poll.
+func AddList(ctx context.Context, rows []table.Conversation, isPoll bool) {
+	isNews := !isPoll
+	update(ctx, func(rec *record) {
+		// Other words show other parts of a row. The time range is left out, because it moves.
+		filter := rec.filter
+		filter.Since, filter.Until = time.Time{}, time.Time{}
+		view := maphash.Comparable(seed, [2]string{rec.reader, filter.Values().Encode()})
+		for _, row := range rows {
+			key := [2]uint64{view, hashRow(row.Latest)}
+			isNews = isNews || !rec.log.shown.Contains(key)
+			rec.log.shown.Add(key, struct{}{})
+		}
+	})
+	if isNews {
+		for _, row := range rows {
+			Add(ctx, row.Latest)
+		}
+	}
 }
 
 // Skip returns a context whose reads are not recorded. It is for rows that the response does not show.
@@ -141,72 +154,30 @@ func Skip(ctx context.Context) context.Context {
 	return context.WithValue(ctx, recordKey{}, nil)
 }
 
-// remember reports whether an item is new to the next line.
-func (r *record) remember(item uint64) (isNew bool) {
-	if r.items == nil {
-		r.items = make(map[uint64]bool)
-	}
-	if r.timer == nil {
-		r.timer = time.AfterFunc(maxDelay, r.flush)
-	}
-	if isNew = !r.items[item]; len(r.items) < maxRemembered {
-		r.items[item] = true
-	}
-	return isNew
+// Erased writes the line for an erasure, or for a step of one, that has deleted a number of rows.
+func Erased(ctx context.Context, rows int) {
+	update(ctx, func(rec *record) { rec.write("erase", rows, nil) })
 }
 
 // flush writes the line for the reads since the previous one.
 func (r *record) flush() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if r.timer != nil {
 		r.timer.Stop()
+		r.write("read", r.rows, r.ids)
+		r.rows, r.ids, r.timer = 0, nil, nil
 	}
-	if r.isErasure {
-		r.write("erase")
-	} else if r.showsNews() {
-		r.write("read")
-	}
-	r.reads, r.timer = reads{}, nil
 }
 
-func (r *record) showsNews() bool {
-	isNews := len(r.items) > 0 && !r.isPoll
-	if r.isLive {
-		// Other words show other parts of a row. The time range is left out, because it moves.
-		filter := r.filter
-		filter.Since, filter.Until = time.Time{}, time.Time{}
-		view := maphash.Comparable(seed, [3]string{r.reader, r.route, filter.Values().Encode()})
-		for item := range r.items {
-			wasShown := r.log.shown.Contains([2]uint64{view, item})
-			r.log.shown.Add([2]uint64{view, item}, struct{}{})
-			isNews = isNews || !wasShown
-		}
-	}
-	return isNews
-}
-
-func (r *record) write(message string) {
-	names := make(map[string]bool)
+func (r *record) write(message string, rows int, ids []string) {
+	fields := []string{}
 	for _, condition := range r.filter.AllConditions() {
-		names[clean(condition.Field)] = true
+		fields = append(fields, condition.Field)
 	}
 	rest := table.Filter{Text: r.filter.Text, Search: r.filter.Search, Since: r.filter.Since, Until: r.filter.Until}
 	for name := range rest.Values() {
-		names[name] = true
+		fields = append(fields, name)
 	}
-	fields := slices.Sorted(maps.Keys(names))
-	r.log.logger.Info(message, "reader", clean(r.reader), "route", r.route,
-		"fields", append([]string{}, fields[:min(len(fields), maxListed)]...),
-		"rows", r.rows, "ids", append([]string{}, r.ids...), "groups", r.groups)
-}
-
-// clean returns a short copy of a client's text, without what some tools take for the end of a line.
-func clean(text string) string {
-	return strings.Clone(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, strutil.Truncate(text, maxTextBytes)))
+	slices.Sort(fields)
+	r.log.logger.Info(message, "reader", r.reader, "route", r.route, "fields", slices.Compact(fields),
+		"rows", rows, "ids", append([]string{}, ids...))
 }

@@ -44,10 +44,11 @@ func TestReader(t *testing.T) {
 		{"10.0.0.1:1", nil, "10.0.0.1"},
 		{"11.0.0.1:1", []string{"ada"}, "11.0.0.1"},
 		{"10.0.0.1:1", []string{"forged", "ada"}, "forged, ada"},
-		{"10.0.0.1:1", []string{"a\r\n\u0085\u2028\"}\xff"}, "a\ufffd\ufffd\ufffd\u2028\"}\ufffd"},
+		{"10.0.0.1:1", []string{"a\r\n\u2028\"}\xff"}, "a\r\n\u2028\"}\ufffd"},
+		{"10.0.0.1:1", []string{strings.Repeat("x", 1000), "ada"}, strings.Repeat("x", 1000) + ", ada"},
 	} {
 		line := serve(test.peer, test.users, func(r *http.Request) { Add(r.Context(), new(table.Exchange)) })
-		isOneLine := strings.IndexAny(line, "\r\n\u0085\u2028") == len(line)-1
+		isOneLine := strings.IndexAny(line, "\r\n\u2028") == len(line)-1
 		if got := gjson.Get(line, "reader").Str; got != test.want || !isOneLine {
 			t.Errorf("%+v: got %q", test, line)
 		}
@@ -62,7 +63,7 @@ func TestAbortedResponseIsRecorded(t *testing.T) {
 		}
 		panic(http.ErrAbortHandler)
 	})
-	if gjson.Get(line, "rows").Int() != rows || len(line) > 2*maxListed*maxTextBytes {
+	if gjson.Get(line, "rows").Int() != rows || len(line) > 2*maxIDs*maxIDBytes {
 		t.Errorf("got %d bytes: %.200s", len(line), line)
 	}
 }

@@ -111,6 +111,10 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		return nil
 	}
 
+	// The queries also read rows of the next page, so only those that are shown get recorded.
+	recorded := r.Context()
+	r.Request = r.WithContext(readlog.Skip(recorded))
+
 	start := s.now()
 	asOf, err := listAsOf(r)
 	if err != nil {
@@ -171,17 +175,14 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 			return err
 		}
 	}
-	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
+	isPoll := r.Header.Get("Hx-Request") != ""
+	if !isPoll {
 		s.addLosses(&view, r)
 	}
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)
 
-	// The queries have also read rows of the next page.
-	readlog.Reset(r.Context())
-	for _, row := range view.Rows {
-		readlog.Add(r.Context(), row.Latest)
-	}
+	readlog.AddList(recorded, page.Conversations, isPoll)
 	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
 }

@@ -122,12 +122,12 @@ func newServer(options Options) *Server {
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
 	s.handleRoute("GET "+modelsPath, route{handler: s.handleModels, renderInvalid: s.renderModelsError})
-	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError, isLive: true})
+	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
 	s.handle("GET /total", s.handleTotal)
 	s.handle("GET /download/{format}", s.handleListDownload)
 	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
 	s.handleRoute("GET /range", route{handler: handleRangeCheck, renderInvalid: renderRangeError})
-	s.handleRoute("GET /charts", route{handler: s.handleCharts, isLive: true})
+	s.handle("GET /charts", s.handleCharts)
 
 	s.handle("GET /exchange/{key}", s.handleExchange)
 	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
@@ -222,8 +222,6 @@ type route struct {
 	handler func(http.ResponseWriter, *request) error
 	// hasOwnFields skips the check that the filter's fields exist in the table, for pages that filter other data.
 	hasOwnFields bool
-	// isLive means that the browser polls the route.
-	isLive bool
 	// account optionally replaces the user's account in the memory budget.
 	account string
 	// renderInvalid optionally replaces the error page for table.ErrInvalid.
@@ -258,9 +256,6 @@ func (s *Server) handleRoute(pattern string, route route) {
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
 		readlog.Describe(r, page.filter.Filter)
-		if route.isLive {
-			readlog.MarkLive(r.Context(), r.Header.Get("HX-Request") != "")
-		}
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
 		}
