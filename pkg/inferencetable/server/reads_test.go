@@ -192,7 +192,7 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 				continue
 			}
 			isRight := len(lines) == 1 && lines[0].Msg == want && lines[0].Route == pattern && lines[0].Reader == reader &&
-				(want == "erase" || len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs))
+				(want == "erase" || (len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs)))
 			if !isRight {
 				t.Errorf("%s for %s: got the lines %+v, want %q", pattern, reader, lines, want)
 			}
