@@ -50,7 +50,10 @@ const (
 
 // The web UI stores a thumb as the score ThumbName, with the ID [ScoreIDFromUI]. Scores are only ever replaced, so a
 // thumb that is taken back becomes a version with the label ThumbWithdrawn.
-const ThumbName, ThumbWithdrawn = "helpful", "withdrawn"
+const (
+	ThumbName      = "helpful"
+	ThumbWithdrawn = "withdrawn"
+)
 
 var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
