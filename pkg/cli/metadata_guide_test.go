@@ -21,6 +21,7 @@ func TestGuideBillsByAField(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(guide), "## Fields of the request")
+	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := map[string]string{}
 	for _, block := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n```").FindAllStringSubmatch(section, -1) {
 		blocks[block[1]] = block[2]
