@@ -170,11 +170,11 @@ func TestFindTakesTheRealValue(t *testing.T) {
 	for _, from := range []string{source.URL, source.Dir} {
 		for args, want := range map[string][]string{
 			"user_id=" + ada + old.flag + key.flag:  {"3 of 3"},
-			"userid=" + ada + key.flag:              {"2 of 2"},
+			"userid=" + ada + key.flag:              {"2 of 2", "these keys: " + old.ID() + "\n"},
 			"user_id=Ada@Example.com" + key.flag:    {"1 of 1"},
 			"user_id!=" + ada + old.flag + key.flag: {"1 of 1"},
 			"user_id=(any)" + key.flag:              {"4 of 4"},
-			"user_id=bob":                           {"No request matches"},
+			"user_id=bob":                           {"No request matches", key.ID()},
 		} {
 			clitest.CheckResult(t, cli.Run(t, "find --from "+from+" "+args), 0, want...)
 		}

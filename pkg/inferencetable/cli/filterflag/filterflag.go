@@ -28,8 +28,9 @@ import (
 type Flags struct {
 	Where        []string
 	since, until string
-	keyFiles     []string
-	FlagSet      *pflag.FlagSet
+	// KeyFiles are the values of --pseudonym-key-file.
+	KeyFiles []string
+	FlagSet  *pflag.FlagSet
 	// Zone is the time zone of dates and times. Nil means the local one.
 	Zone *time.Location
 	// ShowsTimes makes parsing print the time zone to stderr, even if the filter sets no time range.
@@ -71,7 +72,7 @@ func (f *Flags) AddTo(command *cobra.Command) {
 
 // AddKeyFlag defines --pseudonym-key-file. Call it after AddTo.
 func (f *Flags) AddKeyFlag() {
-	f.FlagSet.StringArrayVar(&f.keyFiles, "pseudonym-key-file", nil,
+	f.FlagSet.StringArrayVar(&f.KeyFiles, "pseudonym-key-file", nil,
 		"`file` with a key of the sidecars' pseudonyms. A condition on a user, a session or an attribute then also "+
 			"matches the value's pseudonym. The key is not sent to the server. Repeat it for each key")
 }
@@ -79,11 +80,11 @@ func (f *Flags) AddKeyFlag() {
 // addPseudonyms makes the filter match the pseudonyms of its values too.
 func (f *Flags) addPseudonyms(filter table.Filter) (table.Filter, error) {
 	takesKey := func(c table.Comparison) bool { return table.PseudonymFields(c.Field) != nil }
-	if len(f.keyFiles) > 0 && !slices.ContainsFunc(filter.Conditions(), takesKey) {
+	if len(f.KeyFiles) > 0 && !slices.ContainsFunc(filter.Conditions(), takesKey) {
 		return table.Filter{}, errors.New("--pseudonym-key-file needs a condition such as user_id=VALUE: " +
 			"a text does not match its pseudonym")
 	}
-	for _, path := range f.keyFiles {
+	for _, path := range f.KeyFiles {
 		key, err := pseudonym.ReadKey(path)
 		if err != nil {
 			return table.Filter{}, fmt.Errorf("invalid --pseudonym-key-file: %w", err)
