@@ -117,7 +117,10 @@ func TestSpoolHasOnlyPseudonyms(t *testing.T) {
 
 	sink.Recover()
 	h.Restart()
-	sink.WaitForEvents(3)
+	// A report can arrive among them, so a count of events does not show that all are there.
+	for _, kind := range []string{"request", "response", "usage"} {
+		sink.WaitForKind(kind)
+	}
 	checkUser(t, sink.Events(), 3, ada)
 }
 
