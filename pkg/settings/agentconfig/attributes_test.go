@@ -16,7 +16,8 @@ import (
 func TestInvalidSources(t *testing.T) {
 	for settings, want := range map[string]string{
 		"sources: {a: {header: A, baggage: a}}":                              "must have one of",
-		"sources: {a: {header: A, scale: -1}}":                               "at least 1",
+		"sources: {a: {header: A, scale: -1}}":                               "scale must be at least 1",
+		"sources: {a: {baggage: tenant=acme}}":                               `baggage key "tenant=acme"`,
 		"sources: {a: {header: A, scale: 0.5}}":                              "sources.a.scale: must be an integer",
 		"sources: {a: {header: A, scal: 10}}":                                `unknown field "sources.a.scal"`,
 		"sources: {a: label}":                                                "sources.a: must be a map with any of baggage",

@@ -84,16 +84,21 @@ func (s Source) IsResponse() bool {
 // Validate returns an error unless s has one key that can be the source of an attribute.
 func (s Source) Validate() error {
 	switch header := strings.ToLower(s.ResponseHeader); {
-	case len(s.Kinds()) != 1, s.Scale < 0:
+	case len(s.Kinds()) != 1:
 		return fixable.Errorf("must have one of header, field, baggage, responseHeader and responseField").
-			WithRemedy("only these take a scale, which must be at least 1")
+			WithRemedy("only these take a scale")
+	case s.Scale < 0:
+		return fixable.Errorf("scale must be at least 1").WithRemedy("use a factor such as 1000")
+	case s.Baggage != "" && ValidateHeader(s.Baggage) != nil: // A key has the syntax of a header's name.
+		return fixable.Errorf("baggage key %q is malformed or names a credential", s.Baggage).
+			WithRemedy("use the key of one member, such as tenant or user.id")
 	case s.Path() != "":
 		return ValidateField(s.Path())
 	case header == "grpc-message" || header == "grpc-status-details-bin":
 		return fixable.Errorf("%s may quote the request, so it is logged as a body", header).
 			WithRemedy("filter on the attribute grpcstatus")
 	default:
-		return ValidateHeader(s.Key()) // A key of baggage has the same syntax.
+		return ValidateHeader(s.Key())
 	}
 }
 
