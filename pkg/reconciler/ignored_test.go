@@ -118,3 +118,16 @@ func TestStatusNamesTheRevisionThatIgnoresSources(t *testing.T) {
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 	c.assertEqual("scale", c.pollSettings("iris").Sources["a"].Scale, int32(10))
 }
+
+func TestStatusSaysThatAnEarlierSidecarOmitsBodies(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.patchBinding(bindingName, rolloutOnNextChange)
+	c.config.Agent.Image = upgradedImage
+	c.patchBinding(bindingName, "spec: {logger: {redact: {pseudonyms: [userid]}}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "do not mount the Secret")
+
+	c.forgetSettingsVersion("iris", 2)
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "iris-00002", "omit all bodies")
+}

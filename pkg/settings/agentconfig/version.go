@@ -10,6 +10,9 @@ package agentconfig
 // field to Settings.FieldsNewerThan.
 const SettingsVersion = 2
 
+// PseudonymsVersion is the first SettingsVersion with redact.pseudonyms. An earlier agent omits bodies at that rule.
+const PseudonymsVersion = 2
+
 // FieldsNewerThan returns the names of the fields in use that an agent with that SettingsVersion ignores.
 func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	if version < 1 && s.Sampling.Of == SampleBodies {
