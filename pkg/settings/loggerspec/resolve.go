@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -113,6 +114,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	r.resolveDelivery()
 	r.resolveMetadata()
 	r.resolveSampling() // Needs the attributes from headers and fields.
+	r.checkPseudonyms()
 	for field, err := range r.settings.ProfileConflicts() {
 		r.rejectError(Invalid, err, field)
 	}
@@ -160,6 +162,22 @@ func (r *resolver) resolveRestrictions() {
 	for _, header := range r.settings.OptOutHeaders() {
 		if err := metadata.ValidateHeader(header); err != nil {
 			r.rejectError(Invalid, err, "payloadOptOutHeader")
+		}
+	}
+}
+
+// checkPseudonyms warns of a name that replaces nothing, because a typo would leave the IDs in the clear. It spares the
+// rules of others, which may name attributes that only some loggers have.
+func (r *resolver) checkPseudonyms() {
+	for _, name := range r.spec.Redact.Rules().Pseudonyms {
+		_, isMapped := r.settings.Source(name)
+		if !isMapped && name != cloudevent.UserID && metadata.BuiltInHeaders(name) == nil {
+			r.problems = append(r.problems, Problem{
+				Fields:  []string{r.fieldPath("redact.pseudonyms")},
+				Reason:  Ignored,
+				Message: fmt.Sprintf("redact.pseudonyms: %q is not an attribute from a request, so nothing is replaced", name),
+				Remedy:  "name userid, sessionid, or an attribute that metadata takes from a header, baggage or a field",
+			})
 		}
 	}
 }

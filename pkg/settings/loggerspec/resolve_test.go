@@ -330,6 +330,18 @@ metadata:
 			wantSettings: `{mode: response,
 				sources: {a: {responseField: a}, b: {responseHeader: B}, c: {baggage: c}, d: {header: D, scale: 10}}}`,
 		},
+		"pseudonyms for attributes from a request": {
+			logger: `{redact: {pseudonyms: [a, clientrequestid, parentthreadid, requestid, sessionid, threadid, userid]},
+				metadata: [{attribute: a, baggage: a}]}`,
+			wantSettings: `{redact: {pseudonyms: [a, clientrequestid, parentthreadid, requestid, sessionid, threadid, userid]},
+				payload: Restricted,
+				sources: {a: {baggage: a}}}`,
+		},
+		"pseudonyms that replace nothing": {
+			logger:       `{redact: {pseudonyms: [team, user]}, metadata: [{attribute: team, value: risk}]}`,
+			wantSettings: `{redact: {pseudonyms: [team, user]}, payload: Restricted, metadata: {team: risk}}`,
+			wantWarnings: []string{"logger.redact.pseudonyms", "logger.redact.pseudonyms"},
+		},
 		"sampling by baggage": {
 			logger:       `{sampling: {percent: "1", by: a}, metadata: [{attribute: a, baggage: a}]}`,
 			wantSettings: `{sampling: {percent: 1}, samplingBySource: a, sources: {a: {baggage: a}}}`,
