@@ -54,3 +54,31 @@ func TestUploadPassesAStalledOne(t *testing.T) {
 	client.Close()
 	<-done
 }
+
+// uvicorn keeps the connection alive after a refusal, and writes the header and the body separately.
+func TestRefusalOfAnUploadArrivesWhole(t *testing.T) {
+	hasHeader := make(chan struct{})
+	_, proxyURL := startProxy(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 401 Unauthorized\r\nContent-Length: 7\r\n\r\n")
+		<-hasHeader
+		_, _ = io.WriteString(conn, "refused")
+	}), 1, zap.NewNop())
+
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, proxyURL, strings.NewReader("x"))
+	request.Header.Set("Expect", "100-continue")
+	response, err := agenttest.HTTP1Client(t).Do(request)
+	close(hasHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if got, err := io.ReadAll(response.Body); string(got) != "refused" {
+		t.Errorf("got %q and the error %v, want the body of the refusal", got, err)
+	}
+}
