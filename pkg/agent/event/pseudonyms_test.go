@@ -273,6 +273,31 @@ func TestPseudonymizedResponse(t *testing.T) {
 	}
 }
 
+// KServe's format sends a failure as a response, and has no event without a body.
+func TestKServeFormatDropsAnErrorThatMayQuoteTheUser(t *testing.T) {
+	for name, test := range map[string]struct {
+		status     int
+		grpcStatus string
+		isSent     bool
+	}{
+		"success":      {status: 200, isSent: true},
+		"gRPC success": {status: 200, grpcStatus: "0", isSent: true},
+		"error":        {status: 429},
+		"gRPC error":   {status: 200, grpcStatus: "8"},
+		"redirect":     {status: 302},
+	} {
+		settings, _ := agentconfig.ParseSettings([]byte(userRule + "headers: {userid: x-user}\nprofile: kserve\npayload: All"))
+		settings.MaxPayloadBytes, settings.LogsAllResponses = 1<<10, true
+		builder := event.NewBuilder(settings, event.Pod{PseudonymKey: testKey})
+		exchange := exchangeWithHeaders(builder, predictPath, http.Header{"X-User": {"ada"}})
+		builder.Request(exchange, new(wholeBody("{}")))
+		response := event.Response{Body: wholeBody("no quota for ada"), Status: test.status, GRPCStatus: test.grpcStatus}
+		if e, reason := builder.Response(exchange, &response); (e != nil) != test.isSent {
+			t.Errorf("%s: got an event = %t and the reason %q, want %t", name, e != nil, reason, test.isSent)
+		}
+	}
+}
+
 // clearMark is a part of every ID that a rule covers, and of nothing else.
 const clearMark = "90817263"
 
