@@ -119,6 +119,9 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 	var requests, run, longestRun, turns, baselineRequests int
 	var previous table.Timestamp
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: maxRows}
+	if pair.Verdict == NoDifference || pair.Verdict == Better {
+		query.Limit = 0 // A pass needs maxTurns or all requests, because the newest can all be the baseline's.
+	}
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		switch {
 		case err != nil:
@@ -136,7 +139,8 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 	// must have missed minMissedRequests turns in it.
 	isUnusual := longestRun*max(turns, minMissedRequests) >= minMissedRequests*(requests-longestRun)
 	// Beside such a canary, the baseline's requests come singly. If they too come in runs, the traffic went back and forth.
-	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns
+	// A canary whose share was raised in steps has runs of both sides too, but its own are short on average.
+	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns && requests > 10*turns
 	return longestRun >= minMissedRequests && (isUnusual || isAlternating), nil
 }
 

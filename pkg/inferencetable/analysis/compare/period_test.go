@@ -141,6 +141,27 @@ func TestRepeatedSwitchesDoNotPass(t *testing.T) {
 	}
 }
 
+func TestBusyServiceDoesNotPassAtTheSecondSwitch(t *testing.T) {
+	phases := []phase{{600, 0}, {600, 1}, {10_500, 0}, {10, 0.5}, {600, 1}}
+	rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases...)
+	for i, x := range rows {
+		x.Time = table.NewTimestamp(now.Add(time.Duration(i-len(rows))*10*time.Millisecond - time.Second))
+	}
+	c := compareRevisions(t, rows, "a-1", "a-2")
+	if _, err := c.Gate(); err == nil || !c.Pairs[0].Period.IsSequential {
+		t.Errorf("got %q and the error %v, want different times", c.Pairs[0].Summary, err)
+	}
+}
+
+func TestCanaryThatGrowsInStepsPasses(t *testing.T) {
+	for seed := range uint64(5) {
+		rows := roll(rand.New(rand.NewPCG(seed, 2)), func(*table.Exchange) {}, phase{600, 0}, phase{500, 0.1}, phase{300, 0.9})
+		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; pair.Verdict != NoDifference {
+			t.Errorf("seed %d: got %q. %s", seed, pair.Summary, pair.Period)
+		}
+	}
+}
+
 // The promise: a young canary beside its baseline has too few requests, although the service has become slower. With a
 // large share, it often gets 20 requests in a row.
 func TestYoungCanaryHasTooFewRequests(t *testing.T) {
