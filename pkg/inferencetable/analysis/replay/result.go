@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"net/http"
 	"strings"
 	"time"
 
@@ -58,15 +59,20 @@ type Result struct {
 	budgetErr error
 }
 
-// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay. Plain text
-// or an empty body from an unknown API may be no answer, and so may JSON without predictions from a known one.
+// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay. A job's
+// acknowledgement, plain text or an empty value may be no answer, and so may JSON without predictions from a known API.
 func IsRecovered(recorded, replayed *table.Exchange) bool {
-	if replayed.Outcome != OutcomeNew || !recorded.HasFailed() || recorded.IsCancelled() {
+	if replayed.Outcome != OutcomeNew || !recorded.HasFailed() || recorded.IsCancelled() ||
+		replayed.Status == http.StatusAccepted {
 		return false
 	}
 	form := responseForm(replayed)
-	if form == formJSON && payload.ForPath(replayed.Path).Family() == payload.FamilyPredictive {
-		return jsonview.FirstField(gjson.Parse(replayed.Response), "predictions", "outputs").Exists()
+	if form == formJSON {
+		answer := gjson.Parse(strings.TrimSpace(replayed.Response))
+		if payload.ForPath(replayed.Path).Family() == payload.FamilyPredictive {
+			answer = jsonview.FirstField(answer, "predictions", "outputs", "explanations")
+		}
+		return !jsonview.IsEmpty(answer)
 	}
 	return form != formEmpty && (form != formText || strings.HasPrefix(replayed.ResponseType, "text/csv"))
 }

@@ -7,6 +7,7 @@ package replay
 
 import (
 	"errors"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -96,7 +97,10 @@ func TestNonAnswerIsNeverRecovered(t *testing.T) {
 		{known, `{"predictions":[1]}`, OutcomeNew, true},
 		{known, `{"status":"starting"}`, OutcomeNew, false},
 		{"/v2/models/m/infer", `{"outputs":[{"name":"y","data":[1]}]}`, OutcomeNew, true},
+		{"/v1/models/m:explain", `{"explanations":[[0.3]]}`, OutcomeNew, true},
 		{own, "", OutcomeNew, false},
+		{own, "{}\n", OutcomeNew, false},
+		{own, "null", OutcomeNew, false},
 		{own, "Service is starting", OutcomeNew, false},
 		{own, `{"label":"cat"}`, OutcomeNew, true},
 		{own, "0.5", OutcomeNew, true},
@@ -107,5 +111,17 @@ func TestNonAnswerIsNeverRecovered(t *testing.T) {
 		if got := IsRecovered(recorded, replayed); got != tc.isRecovered || replayed.Outcome != tc.wantOutcome {
 			t.Errorf("%+v: got %q and recovered = %t", tc, replayed.Outcome, got)
 		}
+	}
+}
+
+func TestAcknowledgedJobIsNotRecovered(t *testing.T) {
+	recorded := newExchange("/own", `{"instances":[[1]]}`, `{"error":"out of memory"}`)
+	recorded.Status, recorded.Failed = 500, new(true)
+	replayer := newInMemoryReplayer(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusAccepted)
+		respondWith(`{"job":"7"}`)(w, r)
+	})
+	if replayed := replayer.Send(t.Context(), recorded).Replayed; IsRecovered(recorded, replayed) {
+		t.Errorf("status %d counts as recovered", replayed.Status)
 	}
 }
