@@ -135,7 +135,16 @@ func TestEraseListsTheLaterTurnsOfAConversation(t *testing.T) {
 			s := start(servers, "chat-7")
 			s.checkKept(s.run("erase --yes "+filter), "the same session", "llm-2", "llm-3")
 		}
+		// In their order, the printed commands keep no turn.
 		s := start(servers, "chat-7")
+		for _, match := range printedCommand.FindAllStringSubmatch(s.run("erase --yes correlation_id=llm-1").String(), -1) {
+			clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(match[1], "'", "")+" --yes"), 0)
+		}
+		if left := s.count(table.Filter{}); left != 2 {
+			t.Errorf("%d rows are left, want the first turn and the stranger's", left)
+		}
+
+		s = start(servers, "chat-7")
 		clitest.CheckResult(t, s.run("erase --yes correlation_id=llm-3"), 0)
 		clitest.CheckResult(t, s.run("erase --yes correlation_id=llm-1 --allow-linked --reason accepted"), 0, "llm-2")
 		if !s.isListedAsComplete("accepted") {

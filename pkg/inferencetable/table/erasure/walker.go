@@ -342,10 +342,11 @@ func (w *walker) keepAll(ctx context.Context, rows map[KeptReason][]*table.Excha
 	return nil
 }
 
+// listKept returns the newest row first. Erased in that order, no turn leaves a later one.
 func (w *walker) listKept() []KeptExchange {
 	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ KeptExchange) bool { return w.previewed[ref] })
 	return slices.SortedFunc(maps.Values(w.kept), func(a, b KeptExchange) int {
-		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
+		return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
 	})
 }
 
