@@ -41,9 +41,10 @@ const (
 // percent-encoded as the HTTP binding (section 3.1.3.2) asks: Brokers do not decode them, so no Trigger would match.
 // See https://github.com/cloudevents/sdk-go/issues/1331 and https://github.com/cloudevents/sdk-java/issues/748. The
 // kserve profile always uses binary mode, as KServe's logger does.
-func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[string]string) {
+func chooseEncoding(e *Event, attributes []Attribute) (encoding binding.Encoding, unsafeValues map[string]string) {
 	totalBytes := 0
-	for name, value := range Attributes(e) {
+	for _, attribute := range attributes {
+		name, value := attribute.Name, attribute.Value
 		totalBytes += headerFramingBytes + len(name) + len(value)
 		if metadata.IsHeaderSafe(value) {
 			continue
@@ -63,7 +64,7 @@ func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[strin
 
 // CanSwitchToStructured reports whether e, which carries data in binary mode, may be resent in structured mode instead.
 func CanSwitchToStructured(e *Event) bool {
-	encoding, _ := chooseEncoding(e)
+	encoding, _ := chooseEncoding(e, appendEventAttributes(nil, e))
 	return encoding == binding.EncodingBinary && len(e.Data()) > 0 && !hasKServeProfile(e)
 }
 
@@ -91,14 +92,16 @@ type HTTPMessage struct {
 func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessage, error) {
 	message := &HTTPMessage{header: headerPrefix}
 
-	encoding, unsafeValues := chooseEncoding(e)
+	attributes := appendEventAttributes(make([]Attribute, 0, typicalAttributeCount), e)
+	encoding, unsafeValues := chooseEncoding(e, attributes)
 	if len(unsafeValues) > 0 {
 		e = ShallowClone(e)
 		e.SetExtension(cloudevent.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
+		attributes = appendEventAttributes(nil, e)
 	}
 
 	if encoding == binding.EncodingBinary && ctx.Value(structuredModeKey{}) == nil {
-		message.setBinary(e)
+		message.setBinary(e, attributes)
 	} else if err := message.setStructured(ctx, e); err != nil {
 		return nil, err
 	}
@@ -108,11 +111,18 @@ func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessag
 	return message, nil
 }
 
-// setBinary writes the headers itself, because the SDK copies the extensions and boxes each value to do that.
-func (m *HTTPMessage) setBinary(e *Event) {
-	m.addAttribute("specversion", e.SpecVersion())
+func appendEventAttributes(attributes []Attribute, e *Event) []Attribute {
 	for name, value := range Attributes(e) {
-		m.addAttribute(name, value)
+		attributes = append(attributes, Attribute{Name: name, Value: value})
+	}
+	return attributes
+}
+
+// setBinary writes the headers itself, because the SDK copies the extensions and boxes each value to do that.
+func (m *HTTPMessage) setBinary(e *Event, attributes []Attribute) {
+	m.addAttribute("specversion", e.SpecVersion())
+	for _, attribute := range attributes {
+		m.addAttribute(attribute.Name, attribute.Value)
 	}
 	if contentType := e.DataContentType(); contentType != "" {
 		m.addHeader("Content-Type", contentType)

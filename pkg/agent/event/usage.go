@@ -79,7 +79,8 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
 	}
 
-	attributes, omitted := b.exchangeAttributes(exchange, cloudevent.KindUsage, types.FormatTime(response.EndedAt), specific)
+	attributes, timestamp := make([]Attribute, 0, typicalAttributeCount), types.FormatTime(response.EndedAt)
+	attributes, omitted := b.appendExchangeAttributes(attributes, exchange, cloudevent.KindUsage, timestamp, specific)
 	e := New(b.limitAttributes(attributes, append(omitted, u.omitted...), contentTypeJSON), contentTypeJSON, nil)
 	if ban == "" {
 		e = b.withClaims(e, payload.Claims{User: u.user})
