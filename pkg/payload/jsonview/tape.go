@@ -51,6 +51,8 @@ const (
 	maxTapeBytes = 1 << 28
 	// maxTapeDepth bounds the recursion. A deeper value counts as malformed.
 	maxTapeDepth = 512
+	// scalarsPerSkip is how many scalars of a list a lenient tape reads before it tries to skip the next ones.
+	scalarsPerSkip = 16
 	// maxPooledNodes keeps the tape of an unusual body from staying in memory.
 	maxPooledNodes = 1 << 17
 )
@@ -150,7 +152,7 @@ func (t *Tape) readContainer(start, depth int) int {
 	t.add(start, start, 0)
 
 	var flags uint32
-	isObject, needsComma, needsMember := text[start] == '{', false, false
+	isObject, needsComma, needsMember, scalars := text[start] == '{', false, false, 0
 	i := skipSpace(text, start+1)
 	for ; i < len(text) && !t.isStopped; i = skipSpace(text, i) {
 		c := text[i]
@@ -189,6 +191,9 @@ func (t *Tape) readContainer(start, depth int) int {
 			flags |= flagHasStrings | flagHasLists
 		case c != '{' && c != '[':
 			i = t.readScalar(i)
+			if scalars++; t.isLenient && scalars%scalarsPerSkip == 0 {
+				i = skipScalars(text, i)
+			}
 		default:
 			if i = t.readContainer(i, depth+1); t.nodes[child].link&flagHasStrings != 0 {
 				flags |= flagHasStrings | flagHasLists
@@ -199,6 +204,19 @@ func (t *Tape) readContainer(start, depth int) int {
 	}
 	t.nodes[self] = node{start: int32(start), end: int32(i), link: uint32(len(t.nodes))<<flagBits | flags}
 	return i
+}
+
+// skipScalars returns a later comma, or i, before which the text has no string and no bracket. It does not check the
+// scalars on the way, which would take most of the time for a tensor.
+func skipScalars(text string, i int) int {
+	const maxBytes = 4 << 10 // Without a bound, each short list could scan the rest of the text.
+	run := text[i:min(i+maxBytes, len(text))]
+	for _, c := range []byte(`]["{}`) {
+		if end := strings.IndexByte(run, c); end >= 0 {
+			run = run[:end]
+		}
+	}
+	return i + max(strings.LastIndexByte(run, ','), 0)
 }
 
 // readField adds the key at i and its value, which is empty if it is missing.

@@ -95,3 +95,24 @@ func TestLenientTapeFindsFieldsAfterAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestLenientTapeFindsWhatFollowsManyScalars(t *testing.T) {
+	others := []string{`"a,]"`, `{"user":"ada"}`, `[1,"b"]`, `[2,3]`, `{}`}
+	random := rand.New(rand.NewPCG(193, 1))
+	tape := jsonview.NewTape()
+	defer tape.Release()
+	for range 200 {
+		text := `{"list":[`
+		for range 1 + random.IntN(4) {
+			text += strings.Repeat("-0.25, ", random.IntN(1<<random.IntN(12))) + others[random.IntN(len(others))] + ","
+		}
+		text += strings.Repeat("1,", random.IntN(40)) + `null],"z":[4,5]}`
+		var want any
+		if err := json.Unmarshal([]byte(text), &want); err != nil {
+			t.Fatal(err)
+		}
+		if got := decode(t, tape.ReadLenient(text, 0)); !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s: got %v", text, got)
+		}
+	}
+}
