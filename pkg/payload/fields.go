@@ -23,6 +23,15 @@ type FieldValues map[string]string
 // ReadFields returns the values at the paths, in which a number selects an element of a list. Only JSON can be read.
 // The caller removes any binary tensors after it.
 func ReadFields(body []byte, paths []string) FieldValues {
+	root := strings.TrimLeft(jsonview.View(body), jsonview.LeadingSpace)
+	if !jsonview.IsValid(root) && !jsonview.IsValid(jsonview.ReplaceNonFinite(root)) {
+		return FieldValues{}
+	}
+	return ReadValidFields(body, paths)
+}
+
+// ReadValidFields is [ReadFields] for a body that is known to be JSON. The check costs more than the fields.
+func ReadValidFields(body []byte, paths []string) FieldValues {
 	return readFields(body, paths, false)
 }
 
@@ -35,11 +44,7 @@ func ReadPartialFields(body []byte, paths []string) FieldValues {
 func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 	values := make(FieldValues, len(paths))
 	root := strings.TrimLeft(jsonview.View(body), jsonview.LeadingSpace)
-	isJSON := jsonview.StartsWithContainer(root)
-	if !isPartial {
-		isJSON = jsonview.IsValid(root) || jsonview.IsValid(jsonview.ReplaceNonFinite(root))
-	}
-	if !isJSON {
+	if isPartial && !jsonview.StartsWithContainer(root) {
 		return values
 	}
 	for _, path := range paths {
