@@ -120,6 +120,7 @@ func TestProcessLearnsOfRulesThatArriveLater(t *testing.T) {
 		want     bool
 	}{
 		{"{}", false},
+		{"redact: {pseudonyms: [userid]}", false},
 		{"redact: {values: [email]}", true},
 		{"off: true", true}, // Waiting events must still comply.
 		{"{redact: {values: [email]}, payload: None}", false},

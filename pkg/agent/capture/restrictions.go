@@ -14,7 +14,9 @@ import (
 func (c *Capture) restrictPending(settings agentconfig.Settings) {
 	c.restrictions = new(restrictionsAfter(c.restrictions, settings))
 	if c.env.OnSettings != nil {
-		c.env.OnSettings(!c.restrictions.Redact.IsZero() && c.restrictions.Payload != agentconfig.PayloadNone)
+		rules := c.restrictions.Redact
+		rules.Pseudonyms = nil // They read a few fields, and do not search the text.
+		c.env.OnSettings(!rules.IsZero() && c.restrictions.Payload != agentconfig.PayloadNone)
 	}
 	builder := event.NewBuilder(*c.restrictions, c.env.Pod)
 	builder.CountRules(c.redacted.count)
