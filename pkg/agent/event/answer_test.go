@@ -53,6 +53,20 @@ func TestErrorDoesNotQuoteACredentialInAnAttribute(t *testing.T) {
 	}
 }
 
+// KServe's format sends an error with the status 200 as a response.
+func TestErrorInAResponseDoesNotQuoteACredentialInAnAttribute(t *testing.T) {
+	builder := builderFor(t, "{profile: kserve, sources: {reason: {responseField: error.message}}}")
+	for text, want := range map[string]string{"bad key key-4711": "", "bad key": "bad key"} {
+		request := httptest.NewRequest(http.MethodPost, "/v1/chat/completions", nil)
+		request.Header.Set("X-Api-Key", "key-4711")
+		exchange := builder.NewExchange(request, "id", time.Now())
+		exchange.Sampled = true
+		body := wholeBody(`{"error":{"message":"` + text + `"}}`)
+		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: body})
+		checkEvent(t, e, map[string]string{"reason": want})
+	}
+}
+
 func TestKServeMetadataHasTheHeadersOfSources(t *testing.T) {
 	for _, settings := range []string{"headers: {user: x-user}", "sources: {user: {header: x-user}, a: {baggage: a}}"} {
 		builder := builderFor(t, "{profile: kserve, "+settings+"}")
