@@ -67,6 +67,24 @@ func TestErrorInAResponseDoesNotQuoteACredentialInAnAttribute(t *testing.T) {
 	}
 }
 
+// The decoder calls these complete, because each has one valid object.
+func TestAnswerThatIsNotJSONHasNoFields(t *testing.T) {
+	const answer = `{"label":"safe","choices":[{"message":{"content":"Hi"},"finish_reason":"stop"}]}`
+	builder := builderFor(t, "sources: {verdict: {responseField: label}}")
+	for name, body := range map[string]string{
+		"malformed first line": `{"label":12abc,"x":}` + "\n" + answer,
+		"truncated last line":  answer + "\n" + `{"label":"unsa`,
+		"text after it":        answer + " Error",
+		"malformed list":       "[" + answer + ",{bad}]",
+		"UTF-16":               "\xff\xfe" + strings.Join(strings.Split(answer, ""), "\x00") + "\x00",
+	} {
+		t.Run(name, func(t *testing.T) {
+			e, _ := builder.Response(startExchange(builder, "/predict"), &event.Response{Status: http.StatusOK, Body: wholeBody(body)})
+			checkEvent(t, e, map[string]string{"verdict": "", "omittedattributes": "verdict"})
+		})
+	}
+}
+
 func TestKServeMetadataHasTheHeadersOfSources(t *testing.T) {
 	for _, settings := range []string{"headers: {user: x-user}", "sources: {user: {header: x-user}, a: {baggage: a}}"} {
 		builder := builderFor(t, "{profile: kserve, "+settings+"}")
