@@ -191,8 +191,8 @@ func (t *Tape) readContainer(start, depth int) int {
 			flags |= flagHasStrings | flagHasLists
 		case c != '{' && c != '[':
 			i = t.readScalar(i)
-			if scalars++; t.isLenient && scalars%scalarsPerSkip == 0 {
-				i = skipScalars(text, i)
+			if scalars++; t.isLenient && scalars%scalarsPerSkip == 0 && strings.HasPrefix(text[i:], ",") {
+				i = skipScalars(text, i) // In a list without commas, each try would scan far and skip nothing.
 			}
 		default:
 			if i = t.readContainer(i, depth+1); t.nodes[child].link&flagHasStrings != 0 {
