@@ -116,7 +116,8 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 	if err != nil {
 		return false, err
 	}
-	var requests, run, longestRun, turns, baselineRequests int
+	var requests, run, longestRun, turns, baselineRequests, baselineRun int
+	var hasGap, wentBack bool // A gap is a long run of the baseline before one of the candidate.
 	var previous table.Timestamp
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: maxRows}
 	if pair.Verdict == NoDifference || pair.Verdict == Better {
@@ -130,17 +131,20 @@ func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pai
 			return false, nil
 		case !candidate.Matches(x):
 			baselineRequests, turns, run = baselineRequests+1, turns+min(run, 1), 0
+			baselineRun++
+			hasGap = hasGap || min(baselineRun, longestRun) >= minMissedRequests
 		case x.Time != previous: // Requests with the same time have no order.
-			requests, run, previous = requests+1, run+1, x.Time
+			requests, run, baselineRun, previous = requests+1, run+1, 0, x.Time
 			longestRun = max(longestRun, run)
+			wentBack = wentBack || (hasGap && run >= minMissedRequests)
 		}
 	}
 	// A canary with a large share has long runs by chance. So the run must have most of its requests, or the baseline
 	// must have missed minMissedRequests turns in it.
 	isUnusual := longestRun*max(turns, minMissedRequests) >= minMissedRequests*(requests-longestRun)
 	// Beside such a canary, the baseline's requests come singly. If they too come in runs, the traffic went back and forth.
-	// A canary whose share was raised in steps has runs of both sides too, but its own are short on average.
-	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns && requests > 10*turns
+	// A canary whose share was raised in steps has runs of both sides too, but its own are short on average, and come last.
+	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns && (wentBack || requests > 10*turns)
 	return longestRun >= minMissedRequests && (isUnusual || isAlternating), nil
 }
 

@@ -141,6 +141,15 @@ func TestRepeatedSwitchesDoNotPass(t *testing.T) {
 	}
 }
 
+func TestShortSwitchesWithDrainingPodsDoNotPass(t *testing.T) {
+	phases := slices.Repeat([]phase{{100, 0}, {30, 0.5}, {100, 1}, {30, 0.5}}, 5)
+	rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases[:len(phases)-1]...)
+	c := compareRevisions(t, rows, "a-1", "a-2")
+	if _, err := c.Gate(); err == nil || !c.Pairs[0].Period.IsSequential {
+		t.Errorf("got %q and the error %v, want different times", c.Pairs[0].Summary, err)
+	}
+}
+
 func TestBusyServiceDoesNotPassAtTheSecondSwitch(t *testing.T) {
 	phases := []phase{{600, 0}, {600, 1}, {10_500, 0}, {10, 0.5}, {600, 1}}
 	rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases...)
