@@ -12,6 +12,7 @@ import (
 	"go/doc/comment"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -103,8 +104,8 @@ func InGroup(groupID string, command *cobra.Command) *cobra.Command {
 // are, so that they can be copied.
 func wrapHelp(root *cobra.Command, width int) {
 	wrappedFlags := fmt.Sprintf(".FlagUsagesWrapped %d", width)
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", wrappedFlags))
-	hideSwitchValues(root)
+	addHideSwitchValues()
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", wrappedFlags+" | hideSwitchValues"))
 
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(command *cobra.Command, args []string) {
@@ -115,10 +116,9 @@ func wrapHelp(root *cobra.Command, width int) {
 	})
 }
 
-// hideSwitchValues blanks the "[=true|false]" that pflag prints after each boolean flag. The columns stay aligned.
-func hideSwitchValues(root *cobra.Command) {
+// addHideSwitchValues adds a template function that blanks the "[=true|false]" that pflag prints after each boolean flag.
+// The columns stay aligned. Cobra keeps such functions in a global map without a lock.
+var addHideSwitchValues = sync.OnceFunc(func() {
 	const values = "[=true|false]"
 	cobra.AddTemplateFunc("hideSwitchValues", strings.NewReplacer(values, strings.Repeat(" ", len(values))).Replace)
-	const trim = "| trimTrailingWhitespaces"
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), trim, "| hideSwitchValues "+trim))
-}
+})
