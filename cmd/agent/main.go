@@ -39,7 +39,7 @@ const (
 	gcPercent = 50
 	// Above busyCores, a small heap may grow by busyGrowthBytes instead. Each collection scans the stacks of all
 	// connections, and shrinks them only for the next request to grow them again.
-	busyCores, busyGrowthBytes = 0.5, 32 << 20
+	busyCores, busyGrowthBytes = busyShare, 32 << 20
 	// ballastBytes keeps a small heap from being collected more often than with the default of 100.
 	ballastBytes = 4 << 20
 

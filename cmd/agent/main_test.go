@@ -36,7 +36,7 @@ func TestOnlyASmallHeapGrowsMoreUnderLoad(t *testing.T) {
 	}
 
 	t.Setenv("GOGC", "")
-	if calm, busy := percentAt(0.4), percentAt(0.6); calm != 50 || busy <= 100 || busy > 400 {
+	if calm, busy := percentAt(0.6), percentAt(0.7); calm != 50 || busy <= 100 || busy > 400 {
 		t.Errorf("got %d percent when calm and %d when busy, want 50 and up to 400", calm, busy)
 	}
 	backlog := make([]byte, 64<<20)
