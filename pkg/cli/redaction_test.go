@@ -408,8 +408,9 @@ func TestRedactedValuesAreInNoFile(t *testing.T) {
 	t.Logf("-redaction-seed=%d", *redactionSeed)
 	samples := loadRedactionSamples(t)
 	tr := &traffic{
-		random:    rand.New(rand.NewPCG(*redactionSeed, 0)),
-		start:     time.Now().Add(-time.Hour),
+		random: rand.New(rand.NewPCG(*redactionSeed, 0)),
+		// The digits of a fraction could be a part of a planted number.
+		start:     time.Now().Add(-time.Hour).Truncate(time.Second),
 		instances: map[string]int{},
 	}
 	for _, sample := range samples {
