@@ -18,6 +18,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -28,7 +29,7 @@ import (
 func TestGracefulShutdown(t *testing.T) {
 	t.Parallel()
 
-	// Most cases wait 30 s for an unreachable sink. They run in goroutines rather than with t.Parallel, which would
+	// Most cases wait 30 s or more for their sink. They run in goroutines rather than with t.Parallel, which would
 	// queue them behind all other tests and add that wait to the end of the run.
 	var wg sync.WaitGroup
 	for _, mode := range []networkMode{networkHealthy, networkRefuse, networkBlackhole} {
@@ -69,6 +70,8 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	stream.Wait()
 	webSocket.verifyEcho()
 	webSocket.close()
+	// The agent waits five minutes for a sink that times out, which is as long as the usual wait of a test.
+	agenttest.EventuallyWithin(t, 7*time.Minute, "the agent has exited", h.Exited)
 	h.waitForCleanExit()
 
 	obs := h.observeAfterShutdown()
