@@ -78,7 +78,9 @@ type call struct {
 type world struct {
 	seed uint64
 
-	hasSpool, hasDeadLetterSink, isKServe, hasSmallMemory bool
+	hasSpool, hasDeadLetterSink, isKServe, hasSmallMemory, hasUsageEvents bool
+	// tightBytes is the size of the buffer, and of any spool, unless it is 0.
+	tightBytes int64
 
 	// retry is delivery.retry, or nil.
 	retry *int
