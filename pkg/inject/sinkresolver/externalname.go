@@ -29,8 +29,8 @@ import (
 const (
 	// maxAliases limits a chain of Services of type ExternalName, which may be a loop.
 	maxAliases = 8
-	// externalNameTTL only frees memory, because an entry is for one version of a Service.
-	externalNameTTL = time.Hour
+	// cacheTTL only frees memory, because an entry is for one version of an object.
+	cacheTTL = time.Hour
 	// getTimeout limits one read from the API server.
 	getTimeout = 2 * time.Second
 )
@@ -70,7 +70,7 @@ func newExternalNameFunc(injected context.Context) externalNameFunc {
 			return "", err
 		}
 		host := externalName(service)
-		hosts.Set(key, host, externalNameTTL)
+		hosts.Set(key, host, cacheTTL)
 		return host, nil
 	}
 }

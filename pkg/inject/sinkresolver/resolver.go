@@ -16,6 +16,7 @@ import (
 
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
+	"knative.dev/pkg/injection/clients/dynamicclient"
 	"knative.dev/pkg/resolver"
 	"knative.dev/pkg/tracker"
 
@@ -31,12 +32,13 @@ import (
 type Resolver struct {
 	uriResolver  *resolver.URIResolver
 	externalName externalNameFunc
-	brokerClass  brokerClassFunc
+	hasSizeLimit sizeLimitFunc
 }
 
 // New returns a Resolver that reads from informers. It registers the sinks that it resolves with sinkTracker.
 func New(ctx context.Context, sinkTracker tracker.Interface) Resolver {
-	return Resolver{resolver.NewURIResolverFromTracker(ctx, sinkTracker), newExternalNameFunc(ctx), newBrokerClassFunc(ctx)}
+	hasSizeLimit := newSizeLimitFunc(ctx, dynamicclient.Get)
+	return Resolver{resolver.NewURIResolverFromTracker(ctx, sinkTracker), newExternalNameFunc(ctx), hasSizeLimit}
 }
 
 // ResolveSinks sets the Sink and DeadLetterSink of loggedService to the addresses of the logger's destinations, and

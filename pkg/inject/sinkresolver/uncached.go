@@ -38,7 +38,8 @@ func NewUncached(ctx context.Context, client dynamic.Interface) Resolver {
 		}
 		return externalName(service), err
 	}
-	return Resolver{resolver.NewURIResolverFromTracker(ctx, unusedTracker), getExternalName, newBrokerClassFunc(ctx)}
+	hasSizeLimit := newSizeLimitFunc(ctx, func(context.Context) dynamic.Interface { return client })
+	return Resolver{resolver.NewURIResolverFromTracker(ctx, unusedTracker), getExternalName, hasSizeLimit}
 }
 
 // uncachedFactory is a duck.InformerFactory whose informers never run, and whose listers ask the API server. Knative's
