@@ -80,6 +80,18 @@ func TestStatusNamesEachRevisionThatIgnoresFields(t *testing.T) {
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", ignored, "remove the tag old")
 }
 
+func TestStatusNamesAnIgnoredMaxInFlight(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.config.Agent.Image = upgradedImage
+	c.patchBinding(bindingName, "spec: {logger: {delivery: {maxInFlight: 4}}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/Behind")
+
+	c.forgetSettingsVersion("iris", 2)
+	c.converge()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "ignore delivery.maxInFlight")
+}
+
 func TestQueueProxyIgnoresFieldsUntilKnativeUpgradesIt(t *testing.T) {
 	const upgraded = "sidenote-queue-proxy:v2"
 	c := newClusterWithServices(t, "iris")

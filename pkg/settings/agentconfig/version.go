@@ -21,6 +21,9 @@ func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	if version < 1 && s.UsageEvents {
 		fields = append(fields, "usageEvents")
 	}
+	if version < 1 && s.Delivery.MaxInFlight > 0 {
+		fields = append(fields, "delivery.maxInFlight")
+	}
 	if version < 2 && len(s.Sources) > 0 {
 		fields = append(fields, "attributes from the response, from baggage or with a scale")
 	}
