@@ -10,6 +10,7 @@ import (
 	"context"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -122,12 +123,13 @@ func (r *Recorder) processBatch(batch []*eventJob) {
 		byExchange[job.info] = append(byExchange[job.info], job)
 	}
 	var builders errgroup.Group
+	var turns sync.RWMutex
 	procs := runtime.GOMAXPROCS(0)
 	builders.SetLimit(procs - procs/3) // The other threads stay free for requests.
 	for _, jobs := range byExchange {
 		builders.Go(func() error {
 			for _, job := range jobs {
-				r.process(job)
+				r.processAmongOthers(job, &turns)
 			}
 			return nil
 		})
@@ -138,6 +140,27 @@ func (r *Recorder) processBatch(batch []*eventJob) {
 			send()
 		}
 	}
+}
+
+// processAmongOthers is process for a job of a parallel batch. Builders share turns, until one of them gets no working
+// memory. It then takes turns for itself, because the others may hold that memory.
+func (r *Recorder) processAmongOthers(job *eventJob, turns *sync.RWMutex) {
+	turns.RLock()
+	isAlone, unlock := false, turns.RUnlock
+	defer func() { unlock() }()
+	awaitTurn := func() bool {
+		if isAlone {
+			return false
+		}
+		turns.RUnlock()
+		turns.Lock()
+		isAlone, unlock = true, turns.Unlock
+		return true
+	}
+	for j := job; j != nil; j = j.heldRequest {
+		j.body.AwaitTurn = awaitTurn
+	}
+	r.process(job)
 }
 
 // enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
@@ -240,7 +263,8 @@ func (r *Recorder) send(e *event.Event, job *eventJob, reservation *memory.Reser
 // prepareBody makes the body of a job ready to be decoded.
 func (r *Recorder) prepareBody(job *eventJob) {
 	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
-		return job.info.Sampled && r.reclaimFrames(tryReserve)
+		fitsAlone := job.body.AwaitTurn != nil && job.body.AwaitTurn() && tryReserve()
+		return fitsAlone || (job.info.Sampled && r.reclaimFrames(tryReserve))
 	})
 	// Decompressing or merging a body needs additional memory.
 	if job.body.IsCompressed() || job.body.MessageEncoding != "" {

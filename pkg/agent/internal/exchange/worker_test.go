@@ -125,3 +125,31 @@ func TestBuildersOfABacklog(t *testing.T) {
 		})
 	}
 }
+
+// The buffer has the working memory for one of these bodies at a time.
+func TestBuilderWithoutMemoryStartsOverAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := chatCall(1, 1)
+		table := `name,email,salary\n` + strings.Repeat(`Ann,ann@example.com,50000\n`, 4000)
+		c.request = strings.Replace(c.request, `"a"`, `"`+table+`"`, 1)
+		const settings, calls = "redact: {fields: [salary], values: [email]}", 8
+		for _, procs := range []int{1, 8} {
+			// A builder yields while it has its working memory.
+			var counted atomic.Int64
+			p := buildBacklog(t, procs, 8<<20, settings, slices.Repeat([]call{c}, calls), func() {
+				counted.Add(1)
+				for range 100 {
+					runtime.Gosched()
+				}
+			})
+			for id := range calls {
+				if e := p.events[fmt.Sprint(id, " request")]; e == nil || e["omitted"] != "" {
+					t.Errorf("%d threads: got request %d with omitted=%q, want its body", procs, id, e["omitted"])
+				}
+			}
+			if got := counted.Load(); got != 2*calls {
+				t.Errorf("%d threads: got %d counts of rules, want two for each request", procs, got)
+			}
+		}
+	})
+}
