@@ -51,7 +51,11 @@ func (b *Builder) Shorten(e *Event, reason string) *Event {
 
 	c := content{contentType: e.DataContentType()}
 	if kind == cloudevent.KindResponse {
-		b.mergeFrames(&c, decoder, e.Data(), reason)
+		mergedReason := reason
+		if reason == OmittedUndeliverable {
+			mergedReason = OmittedSize // Only a large stream is merged to save its event.
+		}
+		b.mergeFrames(&c, decoder, e.Data(), mergedReason)
 	}
 	if c.data == nil {
 		b.cut(&c, decoder, e)

@@ -13,7 +13,8 @@ SPDX-License-Identifier: Apache-2.0
 // state releases it as delivered. An isolated failure is one that follows the acceptance of another event.
 //
 //	           failover
-//	 outage or ^   | failed
+//	   outage, ^   | failed
+//	  room, or |   |
 //	  shutdown |   v
 //	Enqueue --> pending -- 403 --> refused -- later event accepted --> final attempt -- 403 --> released (lost)
 //	             |   ^
@@ -30,9 +31,10 @@ SPDX-License-Identifier: Apache-2.0
 //     overload lowers. A lane that keeps failing throttles only its own retries (lane.go, queue.go).
 //  4. An event is given up if it is rejected, is too large, or runs out of retries. It goes to the dead letter sink, or
 //     else loses its body, or else is lost (retry.go, size.go, scheduler.giveUp).
-//  5. To make room, large bodies are shortened, events with isolated failures are evicted, and bodies that healthy
-//     subscribers have got are dropped (reduce.go, evict.go).
-//  6. Events fail over to the dead letter sink in a shutdown, and with delivery.retry in an outage (failover.go).
+//  5. planRoom decides what a full buffer or spool gives up (room.go), from running totals (occupancy.go). makeRoom
+//     carries that out (evict.go).
+//  6. Events fail over to the dead letter sink for room, in a shutdown, and with delivery.retry in an outage
+//     (failover.go).
 //  7. An event that keeps getting 5xx while the sink accepts others is also tried in structured mode (fallback.go).
 //  8. A refused event gets its final attempt ten seconds after the sink has accepted a later event (refusals.go).
 //  9. An event is written to the spool after two seconds (spill.go). Each lane loads its own (restore.go).

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -13,15 +14,6 @@ import (
 )
 
 const (
-	// Above crowdedBacklog, large bodies are shortened, and evictable events drop their bodies or are evicted.
-	crowdedBacklog = 0.7
-	// spoolEvictionBacklog is higher, because it takes time to load and rewrite the events that drop their bodies.
-	spoolEvictionBacklog = 0.75
-	// backlogMargin is how far below a threshold the backlog is brought, because each search reads all events.
-	backlogMargin = 0.02
-	// maxReducibleBacklog is the backlog up to which shedding waits for bodies to be dropped.
-	maxReducibleBacklog = 0.9
-
 	// isolatedFailuresToEvict is high enough that a sink which flaps evicts nothing.
 	isolatedFailuresToEvict = 3
 	// maxFailingAge is how long an evictable event waits if there is room. It is checked every ageCheckInterval.
@@ -38,72 +30,97 @@ func (s *scheduler) isEvictable(key laneKey, past retries) bool {
 	return max(past.isolatedFailures, q.lane(key).isolatedFailures) >= isolatedFailuresToEvict && !q.isDown()
 }
 
-// evictableLists returns the lists that can hold an evictable event. A full buffer is searched at each tick, under the
-// lock that requests take, so an outage or a slow sink must leave next to nothing to search.
-func (s *scheduler) evictableLists() (lists entryLists) {
-	q := &s.sinkQueue
-	for _, l := range q.lanes {
-		if s.isEvictable(l.key, retries{}) {
-			lists = append(lists, l.lists()...)
-		} else if !q.isDown() {
-			lists = append(lists, &l.retryEntries)
+// planFor is planRoom for the present state of a room.
+func (s *scheduler) planFor(now time.Time, r room) plan {
+	if backlog, _ := s.fill(r); backlog <= memory.FullBacklog {
+		return plan{}
+	}
+	return planRoom(s.measure(now, r))
+}
+
+// makeRoom carries out the plans for the buffer and the spool, until events have to lose their bodies. It removes and
+// returns those. The caller must pass each to finishReduction, and repeat this until there is none.
+func (s *scheduler) makeRoom(now time.Time) (toReduce []*entry) {
+	s.evictRefused()
+	for _, r := range [...]room{roomBuffer, roomSpool} {
+		for hasProgress := true; hasProgress && len(toReduce) == 0; {
+			p := s.planFor(now, r)
+			if r == roomSpool {
+				s.spoolPlan = p
+			}
+			toReduce, hasProgress = s.carryOut(now, r, p)
 		}
 	}
-	return lists
+	return toReduce
 }
 
-// evict gives up on the oldest evictable events, if the memory or the spool is crowded, or they are too old.
-func (s *scheduler) evict(now time.Time) {
-	lists := s.evictableLists()
-	isEvictable := func(e *entry) bool { return s.isEvictable(e.laneKey(), e.retries) }
-	evicted := s.removeExcess(lists, crowdedBacklog, spoolEvictionBacklog, isEvictable)
-	if now.Sub(s.ageCheckedAt) >= ageCheckInterval {
-		s.ageCheckedAt = now
-		isTooOld := func(e *entry) bool { return e.age(now) >= maxFailingAge && isEvictable(e) }
-		evicted = append(evicted, lists.removeMatching(isTooOld)...)
+// carryOut applies a plan that has just been made. For the spool, it finds only the events that have been loaded.
+func (s *scheduler) carryOut(now time.Time, r room, p plan) (toReduce []*entry, hasProgress bool) {
+	if p.share == 0 {
+		return nil, false
 	}
-	for _, e := range evicted {
-		s.giveUp(now, e, event.LostRetries)
-	}
-}
-
-// removeExcess removes the oldest matching events, as many as the memory and the spool need to get below their maximum
-// backlogs. Dead letters are about to free their share.
-func (s *scheduler) removeExcess(lists entryLists, maxMemory, maxSpool float64, matches func(*entry) bool) []*entry {
-	var memoryBytes, spoolBytes int64
-	if s.limiter.Backlog() > maxMemory {
-		memoryBytes = s.limiter.UndeliveredAbove(maxMemory - backlogMargin)
-	}
-	if backlog := s.spoolBacklog(); backlog > maxSpool {
-		spoolBytes = int64((backlog - maxSpool + backlogMargin) * float64(s.stats.SpoolLimit))
-	}
-	for e := range s.deadLetterQueue.lists().all() {
-		if e.isOnlyInMemory() {
-			memoryBytes -= e.reservation.Bytes()
-		} else {
-			spoolBytes -= e.reservation.Bytes()
+	_, roomBytes := s.fill(r)
+	isEligible := func(e *entry) bool { return e.total != nil && e.total.remedies[p.remedy] }
+	lists := slices.Concat(s.sinkQueue.lists(), s.deadLetterQueue.lists())
+	chosen := lists.removeOldest(int64(p.share*float64(roomBytes)), isEligible)
+	for _, e := range chosen {
+		switch {
+		case p.remedy == failOver, p.remedy == failOverUsage:
+			s.deadLetterQueue.push(s.beginFailover(now, e))
+			s.recount(e)
+		case e.canDropBody(): // An evicted event loses its body first.
+			toReduce = append(toReduce, e)
+		default:
+			s.markLost(e, event.LostRetries)
 		}
 	}
-	removed := lists.removeOldest(memoryBytes, func(e *entry) bool { return e.isOnlyInMemory() && matches(e) })
-	isLoaded := func(e *entry) bool { return !e.restoredAt.IsZero() && matches(e) }
-	return append(removed, lists.removeOldest(spoolBytes, isLoaded)...)
+	return toReduce, len(chosen) > 0
 }
 
-func (s *scheduler) spoolBacklog() float64 {
-	return float64(s.spoolStats.Bytes-s.spoolStats.RefusedBytes) / float64(max(s.stats.SpoolLimit, 1))
+// hasToMakeRoom reports whether the plan for the spool needs the events of a shelf.
+func (s *scheduler) hasToMakeRoom(now time.Time, key shelfKey) bool {
+	return s.spoolPlan.share > 0 && s.remediesFor(now, key.class())[s.spoolPlan.remedy]
+}
+
+// reduceForRoom builds the smaller form of an event that makeRoom has returned.
+func (e *entry) reduceForRoom(builder *event.Builder) *event.Event {
+	if builder.IsLarge(e.event) {
+		return builder.Shorten(e.event, event.OmittedMemory)
+	}
+	return builder.Strip(e.event, event.OmittedMemory)
+}
+
+func (s *scheduler) finishReduction(e *entry, reduced *event.Event) {
+	if e.state == stateDeadLetter { // Its sink is down, and the smaller form may pass the other.
+		e.attempt, e.progress = attempt{}, progress{}
+	}
+	s.replaceWithReduced(e, reduced)
+	s.putBack(e)
 }
 
 // backlog implements Sender.Backlog.
-func (s *scheduler) backlog() float64 {
-	backlog := memory.FullBacklog
-	if s.limiter.Backlog() <= memory.FullBacklog || !s.evictRefused() {
-		backlog = s.limiter.Backlog()
-	}
-	backlog = max(backlog, s.spoolBacklog())
-	if backlog > memory.FullBacklog && backlog <= maxReducibleBacklog && s.hasSpareBodies() {
-		return memory.FullBacklog
+func (s *scheduler) backlog(now time.Time) (backlog float64) {
+	hasMoreRefused := s.limiter.Backlog() > memory.FullBacklog && s.evictRefused()
+	for _, r := range [...]room{roomBuffer, roomSpool} {
+		share, _ := s.fill(r)
+		if (r == roomBuffer && hasMoreRefused) || !s.planFor(now, r).sheds {
+			share = min(share, memory.FullBacklog)
+		}
+		backlog = max(backlog, share)
 	}
 	return backlog
+}
+
+// expireFailing gives up on the evictable events that are too old.
+func (s *scheduler) expireFailing(now time.Time) {
+	if now.Sub(s.ageCheckedAt) < ageCheckInterval || s.sinkQueue.isDown() {
+		return
+	}
+	s.ageCheckedAt = now
+	isTooOld := func(e *entry) bool { return e.age(now) >= maxFailingAge && s.isEvictable(e.laneKey(), e.retries) }
+	for _, e := range s.sinkQueue.lists().removeMatching(isTooOld) {
+		s.giveUp(now, e, event.LostRetries)
+	}
 }
 
 // followMemoryLimit adapts to a memory limit that has changed. If more memory stays reserved than a lower limit allows,

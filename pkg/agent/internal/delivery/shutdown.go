@@ -15,7 +15,7 @@ import (
 const (
 	// shutdownFailoverDelay lets a sink restart, and leaves time for the dead letters within a grace period of 30 s.
 	shutdownFailoverDelay = 20 * time.Second
-	// shutdownEndDelay is shortly before the end of Knative's default grace period, of which queue-proxy takes 30 s.
+	// shutdownEndDelay is shortly before the capture package ends the shutdown.
 	shutdownEndDelay = 4 * time.Minute
 	// staleAge is about the time that ten retries take with the default backoff.
 	staleAge = 200 * time.Second
@@ -55,10 +55,11 @@ func (s *scheduler) advanceShutdown(now time.Time) {
 	}
 	dropsBody := func(e *entry) bool { return s.mayDropBodyAtShutdown(e) && s.hasNoFailover(e) }
 	for _, e := range q.lists().removeMatching(dropsBody) {
-		e.size.reduceTo = formBare
+		e.size.reduceTo, e.size.isUndeliverable = formBare, true
 		q.push(e)
 	}
-	for _, e := range s.deadLetterQueue.lists().removeMatching(s.mayDropBodyAtShutdown) {
+	isFailedDeadLetter := func(e *entry) bool { return e.state == stateDeadLetter && s.mayDropBodyAtShutdown(e) }
+	for _, e := range s.deadLetterQueue.lists().removeMatching(isFailedDeadLetter) {
 		s.giveUp(now, e, event.LostShutdown)
 	}
 }

@@ -65,7 +65,7 @@ func TestShutdownWithSpooledEventsThatKeepFailing(t *testing.T) {
 			time.Sleep(shutdownFailoverDelay + 10*time.Second)
 
 			stats := sender.Stats()
-			got := outcome{stats.OmittedLater[event.OmittedSize], stats.DeadLettered, stats.Spooled}
+			got := outcome{stats.OmittedLater[event.OmittedUndeliverable], stats.DeadLettered, stats.Spooled}
 			if got != test.want || len(stats.Lost) > 0 || stats.PendingExcluded != stats.Pending {
 				t.Errorf("%s: got %+v, want %+v, no loss, and nothing to wait for", name, stats, test.want)
 			}

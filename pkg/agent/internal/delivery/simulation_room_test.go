@@ -61,7 +61,8 @@ func (h *history) checkRoom(report reporter) {
 		if e.hasFailed || h.selects(e) {
 			failedBytes += int64(min(e.body.bytes, minReducibleBytes)) + event.MinOverhead
 		}
-		if e.omitted == event.OmittedSize && h.fits(e.body.bytes) && !h.looksTooLarge(e) && h.tooLarge == "" {
+		looksTooLarge := h.looksTooLarge(e) || (e.isPoisoned && e.body.class() == "large")
+		if e.omitted == event.OmittedSize && h.tooLarge == "" && !looksTooLarge {
 			report("reason", "%s was called too large", e)
 		}
 		isSpared := h.keepsBodies() || (hasIdleDeadLetterSink && !h.hasUsageEvents)

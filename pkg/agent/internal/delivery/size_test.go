@@ -8,7 +8,9 @@ package delivery
 import (
 	"net/http"
 	"testing"
+	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -73,5 +75,43 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 	}
 	if !s.isInFlight(e) || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
 		t.Errorf("got the state %d and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
+	}
+}
+
+func TestLargeBodyThatKeepsGettingServerErrors(t *testing.T) {
+	for name, test := range map[string]struct {
+		status, smallStatus int
+		smallType           string
+		maxPayloadBytes     int64
+		wantShortened       bool
+	}{
+		"500":                 {500, 202, cloudevent.TypeRequest, 0, true},
+		"502":                 {502, 202, cloudevent.TypeRequest, 0, true},
+		"504":                 {504, 202, cloudevent.TypeRequest, 0, false},
+		"small ones fail too": {500, 500, cloudevent.TypeRequest, 0, false},
+		"another type passes": {500, 202, cloudevent.TypeResponse, 0, false},
+		"the owner's limit":   {500, 202, cloudevent.TypeRequest, 4 << 20, false},
+	} {
+		s, now := newDefaultScheduler(), simulationStart
+		settings := agentconfig.Config{Settings: agentconfig.Settings{MaxPayloadBytes: test.maxPayloadBytes}}.SettingsFor(nil)
+		s.configure(Config{Builder: event.NewBuilder(settings, event.Pod{})})
+		large := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
+		for ; now.Sub(simulationStart) < time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
+			addEvent(s, now, test.smallType, 1)
+			for e := s.startAttempt(now); e != nil && large.size.reduceTo == formWhole; e = s.startAttempt(now) {
+				status := test.smallStatus
+				if e == large {
+					status = test.status
+				}
+				s.finishAttempt(now, e, sendResult{status: status})
+			}
+		}
+		waited := now.Sub(simulationStart)
+		if got := large.size.reduceTo == formShortened; got != test.wantShortened || waited < durationToBlameSize {
+			t.Errorf("%s: got shortened=%t after %s", name, got, waited)
+		}
+		if s.sinkQueue.size.refusedBytes != 0 {
+			t.Errorf("%s: the sidecar has learned a limit", name)
+		}
 	}
 }

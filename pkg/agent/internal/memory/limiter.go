@@ -95,8 +95,12 @@ func (l *Limiter) Backlog() float64 {
 
 // BacklogShare returns the part of Backlog that is due to some of the undelivered bytes.
 func (l *Limiter) BacklogShare(bytes int64) float64 {
-	room := max(l.undelivered.Load()+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
-	return float64(bytes) / float64(room)
+	return float64(bytes) / float64(l.BacklogRoom())
+}
+
+// BacklogRoom returns the memory that is available to undelivered events.
+func (l *Limiter) BacklogRoom() int64 {
+	return max(l.undelivered.Load()+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
 }
 
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.

@@ -76,8 +76,8 @@ func parseSegmentFileName(name string) (*Segment, bool) {
 	return segment, err == nil && segment.fileName() == name
 }
 
-// diskUsage returns the size of the file, rounded up to whole blocks.
-func (s *Segment) diskUsage() int64 {
+// DiskUsage returns the size of the file, rounded up to whole blocks.
+func (s *Segment) DiskUsage() int64 {
 	return (s.size + blockBytes - 1) / blockBytes * blockBytes
 }
 

@@ -1,0 +1,140 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+)
+
+// room is where an event takes space: the spool if it was loaded from there, and otherwise the buffer.
+type room int
+
+const (
+	roomBuffer room = iota
+	roomSpool
+)
+
+// eventClass is all that decides which remedies apply to an event.
+type eventClass struct {
+	lane laneKey
+	room room
+
+	isWaiting, goesToDeadLetterSink bool
+	canDropBody, isLarge            bool
+	mayHaveReached                  bool
+	isolatedFailures                int
+	// failoverAt is truncated to failoverInterval, which keeps the classes few.
+	failoverAt time.Time
+}
+
+// classTotal is the running total of a class. With these totals, a plan reads no event.
+type classTotal struct {
+	bytes int64
+	// remedies are those that applied to the class at the latest measurement.
+	remedies [remedyCount]bool
+}
+
+// recount moves an event to the total of its class. It must follow each change to the event.
+func (s *scheduler) recount(e *entry) {
+	if e.total != nil {
+		e.total.bytes -= e.countedBytes
+	}
+	e.total, e.countedBytes = nil, e.reservation.Bytes()
+	if e.state == stateReleased || s.queueFor(e) == &s.refusedQueue || e.countedBytes == 0 {
+		return
+	}
+	class := eventClass{
+		lane: e.laneKey(), isWaiting: !s.isInFlight(e), goesToDeadLetterSink: e.goesToDeadLetterSink(),
+		canDropBody: e.canDropBody(), isLarge: s.canShorten(e), mayHaveReached: e.retries.mayHaveReached,
+		isolatedFailures: e.retries.isolatedFailures, failoverAt: e.failoverAt.Truncate(failoverInterval),
+	}
+	if !e.restoredAt.IsZero() {
+		class.room = roomSpool
+	}
+	if e.total = s.totals[class]; e.total == nil {
+		e.total = new(classTotal)
+		s.totals[class] = e.total
+	}
+	e.total.bytes += e.countedBytes
+}
+
+func (k shelfKey) class() eventClass {
+	return eventClass{
+		lane: k.lane, room: roomSpool, isWaiting: true, canDropBody: k.canDropBody,
+		mayHaveReached: k.progress.retries.mayHaveReached, isolatedFailures: k.progress.retries.isolatedFailures,
+	}
+}
+
+// remediesFor says which remedies can be applied to the events of a class.
+func (s *scheduler) remediesFor(now time.Time, c eventClass) (allowed [remedyCount]bool) {
+	// With delivery.retry and a dead letter sink, the owner wants whole events at one of the two sinks.
+	mayLoseData := s.sinkQueue.policy.maxAge == noMaxAge
+	// A full spool needs neither this remedy nor shortening, because it leaves the whole buffer to new events.
+	allowed[dropAnyBody] = c.isWaiting && c.room == roomBuffer && c.canDropBody && mayLoseData
+	if !c.isWaiting || c.goesToDeadLetterSink {
+		return allowed
+	}
+	isEvictable := s.isEvictable(c.lane, retries{isolatedFailures: c.isolatedFailures})
+	isFailing := isEvictable || c.mayHaveReached
+	if (isFailing || s.sinkQueue.isDown()) && s.mayTryDeadLetterSink(now, c.lane) &&
+		now.Sub(c.failoverAt) >= 2*failoverInterval {
+		allowed[failOver], allowed[failOverUsage] = c.lane != cloudevent.TypeUsage, c.lane == cloudevent.TypeUsage
+	}
+	allowed[shortenLargeBody] = c.room == roomBuffer && c.isLarge
+	allowed[dropFailingBody] = isFailing && c.canDropBody && mayLoseData
+	allowed[evictFailingEvent] = isEvictable && mayLoseData
+	return allowed
+}
+
+// fill returns the backlog of a room, and its size.
+func (s *scheduler) fill(r room) (backlog float64, bytes int64) {
+	if r == roomBuffer {
+		return s.limiter.Backlog(), s.limiter.BacklogRoom()
+	}
+	bytes = max(s.stats.SpoolLimit, 1)
+	return float64(s.spoolStats.Bytes-s.spoolStats.RefusedBytes) / float64(bytes), bytes
+}
+
+// measure returns what fills a room. Refused events do not count, because they are dropped first.
+func (s *scheduler) measure(now time.Time, r room) occupancy {
+	backlog, roomBytes := s.fill(r)
+	o := occupancy{backlog: backlog}
+	add := func(c eventClass, bytes int64) [remedyCount]bool {
+		share, allowed := float64(bytes)/float64(roomBytes), s.remediesFor(now, c)
+		switch {
+		case c.goesToDeadLetterSink && s.mayTryDeadLetterSink(now, c.lane):
+			o.leaving += share
+			return [remedyCount]bool{}
+		case c.canDropBody:
+			o.bodies += share
+		case c.lane == cloudevent.TypeUsage:
+			o.waitingUsage += share
+		}
+		for remedy, isAllowed := range allowed {
+			if isAllowed {
+				o.eligible[remedy] += share
+			}
+		}
+		return allowed
+	}
+
+	for class, total := range s.totals {
+		total.remedies = [remedyCount]bool{}
+		if total.bytes == 0 {
+			delete(s.totals, class)
+		} else if class.room == r {
+			total.remedies = add(class, total.bytes)
+		}
+	}
+	for _, sh := range s.shelves {
+		if r == roomSpool && !sh.key.isRefused {
+			add(sh.key.class(), sh.diskBytes)
+		}
+	}
+	return o
+}

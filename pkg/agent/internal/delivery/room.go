@@ -1,0 +1,77 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import "github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+
+// These are shares of a room, which is the buffer or the spool. A room is full above memory.FullBacklog.
+const (
+	// keptBodyShare stays with bodies, because the sidecar cannot know whether any subscriber has got them.
+	keptBodyShare = 0.5
+	// keptFailingShare stays with evictable events, so that a burst of other events cannot displace a short backlog.
+	keptFailingShare = 0.25
+	// Up to maxPatientBacklog, shedding waits while the remedies can make enough room.
+	maxPatientBacklog = 0.9
+	// Above criticalBacklog, any refused event is dropped, and then any body makes room for usage events.
+	criticalBacklog = 0.93
+	// backlogMargin is how much more than necessary a remedy frees, because it reads all events to find the oldest.
+	backlogMargin = 0.02
+)
+
+// remedy is a way to make room. The values are in the order in which they apply.
+type remedy int
+
+const (
+	failOver remedy = iota
+	failOverUsage
+	shortenLargeBody
+	dropFailingBody
+	evictFailingEvent
+	dropAnyBody
+	remedyCount
+)
+
+// occupancy says what fills a room, in shares of it.
+type occupancy struct {
+	backlog, bodies, waitingUsage float64
+	// leaving is held by the events that are on their way to a dead letter sink that works.
+	leaving float64
+	// eligible is held by the events to which a remedy can be applied.
+	eligible [remedyCount]float64
+}
+
+// plan is the next step for a room: the remedy is to free share, oldest event first. If that is 0, there is none.
+type plan struct {
+	remedy remedy
+	share  float64
+	// sheds is true if new exchanges are to be shed.
+	sheds bool
+}
+
+// planRoom decides what a room gives up. docs/reference/delivery.md prints its list. A step changes what the later
+// ones may take, so a plan has only the first that can free anything.
+func planRoom(o occupancy) (p plan) {
+	excess := o.backlog - o.leaving - memory.FullBacklog
+	var available float64
+	consider := func(r remedy, excess, allowance float64) {
+		share := max(min(o.eligible[r], allowance), 0)
+		available += share
+		if p.share == 0 && share > 0 && excess > 0 {
+			p.remedy, p.share = r, min(share, excess+backlogMargin)
+		}
+	}
+
+	consider(failOver, excess, 1)
+	consider(failOverUsage, excess, 1)
+	consider(shortenLargeBody, excess, 1)
+	consider(dropFailingBody, excess, o.bodies-keptBodyShare)
+	consider(evictFailingEvent, excess, o.eligible[evictFailingEvent]-keptFailingShare)
+	p.sheds = excess > available || o.backlog > maxPatientBacklog
+	if o.waitingUsage > 0 { // Usage events are not shed, so they keep coming.
+		consider(dropAnyBody, o.backlog-o.leaving-criticalBacklog, 1)
+	}
+	return p
+}

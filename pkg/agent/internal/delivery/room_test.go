@@ -1,0 +1,166 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+func TestPlanRoom(t *testing.T) {
+	type shares = [remedyCount]float64
+	for name, test := range map[string]struct {
+		occupancy
+		want plan
+	}{
+		"room left": {occupancy{backlog: .8, bodies: .8, eligible: shares{.8, .8, .8, .8, .8, .8}}, plan{}},
+		"dead letters go first": {
+			occupancy{backlog: .85, bodies: .8, eligible: shares{.5, .1, .3, .5, .5, .8}}, plan{failOver, .07, false},
+		},
+		"usage events are the last dead letters": {
+			occupancy{backlog: .85, bodies: .7, eligible: shares{0, .1, .3}}, plan{failOverUsage, .07, false},
+		},
+		"dead letters are about to leave": {
+			occupancy{backlog: .85, bodies: .7, leaving: .1, eligible: shares{.7, 0, 0, .7}}, plan{},
+		},
+		"large bodies go before failing ones": {
+			occupancy{backlog: .85, bodies: .8, eligible: shares{0, 0, .03, .8}}, plan{shortenLargeBody, .03, false},
+		},
+		"half stays with bodies": {
+			occupancy{backlog: .85, bodies: .52, eligible: shares{dropFailingBody: .52}}, plan{dropFailingBody, .02, true},
+		},
+		"a quarter stays with failing events": {
+			occupancy{backlog: .85, bodies: .5, eligible: shares{0, 0, 0, .2, .28}}, plan{evictFailingEvent, .03, true},
+		},
+		"a burst displaces no short backlog": {
+			occupancy{backlog: .92, bodies: .89, waitingUsage: .03, eligible: shares{evictFailingEvent: .03, dropAnyBody: .89}},
+			plan{sheds: true},
+		},
+		"bodies go before the bill": {
+			occupancy{backlog: .95, bodies: .1, waitingUsage: .8, eligible: shares{dropAnyBody: .1}}, plan{dropAnyBody, .04, true},
+		},
+		"no usage event waits": {
+			occupancy{backlog: .99, bodies: .99, eligible: shares{dropAnyBody: .99}}, plan{sheds: true},
+		},
+		"the remedies do not keep up": {occupancy{backlog: .91, eligible: shares{failOver: .9}}, plan{failOver, .13, true}},
+	} {
+		got := planRoom(test.occupancy)
+		if got.share = float64(int(got.share*100+.5)) / 100; got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+// addReserved is addEvent for an event that counts toward the backlog.
+func addReserved(s *scheduler, now time.Time, eventType string, size int) *entry {
+	e := &entry{event: newWorldEvent("", eventType, "", opaqueData[:size:size]), createdAt: now, enqueuedAt: now}
+	e.reservation = s.limiter.Reserve(int64(size) + event.MinOverhead)
+	e.reservation.MarkUndelivered()
+	s.add(e)
+	return e
+}
+
+// checkTotals compares the running totals with a count of all events.
+func checkTotals(t *testing.T, s *scheduler) {
+	t.Helper()
+	var counted int64
+	for _, total := range s.totals {
+		counted += total.bytes
+	}
+	for _, e := range slices.AppendSeq(s.inFlightAnd(&s.sinkQueue), s.deadLetterQueue.lists().all()) {
+		total, bytes := e.total, e.countedBytes
+		if s.recount(e); e.total != total || (total != nil && e.countedBytes != bytes) {
+			t.Fatalf("event %d in state %d is counted in another class, or with another size", e.sequence, e.state)
+		}
+		if total != nil {
+			counted -= bytes
+		}
+	}
+	if counted != 0 {
+		t.Fatalf("the totals have %d bytes that no event holds", counted)
+	}
+}
+
+// The buffer is filled with one usage event and with requests, which all get one answer.
+func TestWhatAFullBufferGivesUp(t *testing.T) {
+	withDeadLetterSink := agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}
+	withRetry := agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}, Retry: new(10)}
+	const kserveRequest = cloudevent.KServeTypePrefix + cloudevent.KindRequest
+	type outcome struct{ dropsBodies, hasDeadLetters, losesEvents bool }
+	for name, test := range map[string]struct {
+		delivery                 agentconfig.Delivery
+		eventType                string
+		status, deadLetterStatus int
+		want                     outcome
+	}{
+		"bodies go before the bill":     {status: 503, want: outcome{dropsBodies: true}},
+		"a dead letter sink works":      {withDeadLetterSink, "", 500, 202, outcome{hasDeadLetters: true}},
+		"a dead letter sink is down":    {withDeadLetterSink, "", 500, 503, outcome{dropsBodies: true}},
+		"the same, with delivery.retry": {withRetry, "", 500, 503, outcome{}},
+		"the kserve profile":            {eventType: kserveRequest, status: 500},
+		"refused events go first":       {status: 403, want: outcome{losesEvents: true}},
+	} {
+		config := Config{Builder: newDefaultBuilder(), Delivery: test.delivery}
+		s, now := newScheduler(config, memory.NewLimiter(4<<20), func() float64 { return 0 }), simulationStart
+		answer := func() {
+			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
+				status := test.status
+				if e.goesToDeadLetterSink() {
+					status = test.deadLetterStatus
+				}
+				s.finishAttempt(now, e, sendResult{status: status})
+			}
+		}
+		if test.eventType == "" {
+			test.eventType = cloudevent.TypeRequest
+		}
+		usage := addReserved(s, now, cloudevent.TypeUsage, 100)
+		for s.limiter.Backlog() < 0.98 {
+			addReserved(s, now, test.eventType, 20_000)
+			answer()
+		}
+		for range 10 {
+			now = now.Add(tickInterval)
+			for batch := s.makeRoom(now); len(batch) > 0; batch = s.makeRoom(now) {
+				for _, e := range batch {
+					s.finishReduction(e, e.reduceForRoom(s.builder))
+				}
+			}
+			s.expire(now)
+			answer()
+			checkTotals(t, s)
+		}
+		got := outcome{len(s.stats.OmittedLater) > 0, s.stats.DeadLettered > 0, len(s.stats.Lost) > 0}
+		if got != test.want || (usage.state == stateReleased) != test.want.losesEvents {
+			t.Errorf("%s: got %+v and the usage event in state %d, want %+v", name, got, usage.state, test.want)
+		}
+	}
+}
+
+// BenchmarkCrowdedTick measures how long a tick holds the lock that requests take, with a full buffer in an outage.
+func BenchmarkCrowdedTick(b *testing.B) {
+	const events = 40_000
+	s, now := newDefaultScheduler(), simulationStart
+	s.limiter.SetLimit(events * (100 + event.MinOverhead) * 11 / 10)
+	for range events {
+		now = now.Add(time.Millisecond)
+		addReserved(s, now, cloudevent.TypeRequest, 100)
+		for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
+			s.finishAttempt(now, e, sendResult{status: http.StatusInternalServerError})
+		}
+	}
+	for b.Loop() {
+		s.makeRoom(now)
+		s.expire(now)
+	}
+}
