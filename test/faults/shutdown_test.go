@@ -70,7 +70,7 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	stream.Wait()
 	webSocket.verifyEcho()
 	webSocket.close()
-	// The agent waits five minutes for a sink that times out, which is as long as the usual wait of a test.
+	// The agent waits 260 s for a sink that times out, which is nearly as long as the usual wait of a test.
 	agenttest.EventuallyWithin(t, 7*time.Minute, "the agent has exited", h.Exited)
 	h.waitForCleanExit()
 

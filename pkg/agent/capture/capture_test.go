@@ -103,7 +103,7 @@ func TestDrainDoesNotWaitForUnresolvedSink(t *testing.T) {
 	})
 }
 
-// Only the drain timeout applies, and not the five minutes for a sink that is down.
+// Only the drain timeout applies, and not the long wait for a sink that is down.
 func TestDrainDoesNotWaitForSinkThatNeverAdmitted(t *testing.T) {
 	sink := agenttest.NewSink(t, agenttest.WithResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
@@ -127,7 +127,7 @@ func TestDrainDoesNotWaitForSinkThatNeverAdmitted(t *testing.T) {
 
 	go c.Drain()
 
-	// The default timeout would also outlast the five minutes.
+	// The default timeout would also outlast the long wait.
 	agenttest.EventuallyWithin(t, time.Minute, "both events and the final report are lost", func() bool {
 		return c.Status().Events.Lost["shutdown"] == 3
 	})

@@ -27,7 +27,7 @@ func TestDrainPolicy(t *testing.T) {
 		{"nothing is pending", map[int]pendingEvents{0: nothing}, 0},
 		{"only a report is pending", map[int]pendingEvents{0: onlyReport}, 30},
 		{"the sink does not exist", map[int]pendingEvents{0: noSinkAtFirst}, 30},
-		{"the sink stays down", map[int]pendingEvents{0: exchanges}, 300},
+		{"the sink stays down", map[int]pendingEvents{0: exchanges}, 260},
 		{"the sink recovers", map[int]pendingEvents{0: exchanges, 70: onlyReport, 71: nothing}, 71},
 		{"the sink recovers, but takes no report", map[int]pendingEvents{0: exchanges, 70: onlyReport}, 74},
 		{"the sink takes only exchanges", map[int]pendingEvents{0: exchanges, 3: onlyReport}, 30},

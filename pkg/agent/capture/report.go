@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package capture
 
 import (
+	"context"
 	"encoding/json"
 	"time"
 	"uuid"
@@ -50,7 +51,7 @@ func (c *Capture) sendPeriodicReport() {
 		c.sender.RecordLost(event.LostMemory)
 		return
 	}
-	c.sender.Enqueue(c.newReportLocked(), event.Origin{}, reservation)
+	c.sender.Enqueue(c.newReportLocked(c.sender.Stats()), event.Origin{}, reservation)
 }
 
 // sendFinalReport tells subscribers that no further exchanges follow, unless logging is turned on again. Without this
@@ -66,14 +67,32 @@ func (c *Capture) sendFinalReport() {
 		return
 	}
 	c.hasSentFinalReport = true
-	c.sender.Enqueue(c.newReportLocked(), event.Origin{}, c.limiter.Reserve(reportBytes))
+	c.sender.Enqueue(c.newReportLocked(c.sender.Stats()), event.Origin{}, c.limiter.Reserve(reportBytes))
 }
 
-// newReportLocked returns a report of the current statistics. c.reportMu must be held.
-func (c *Capture) newReportLocked() *event.Event {
+// sendLastReport tells subscribers of the events that a shutdown has lost, which the final report called pending. A
+// pod's last events leave no gap. The Sender must have stopped.
+func (c *Capture) sendLastReport(ctx context.Context) {
+	c.reportMu.Lock()
+	defer c.reportMu.Unlock()
+	stats := c.sender.Stats()
+	if stats.Pending > 0 && !c.deliveryConfig().IsSpoolPersistent {
+		stats.Lost[event.LostShutdown] += stats.Pending
+		stats.Pending, stats.Spooled = 0, 0
+	}
+	if c.reportBuilder == nil || stats.Lost[event.LostShutdown] == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastReportTimeout)
+	defer cancel()
+	c.sender.SendLastReport(ctx, c.newReportLocked(stats))
+}
+
+// newReportLocked returns a report of the Sender's statistics. c.reportMu must be held.
+func (c *Capture) newReportLocked(stats delivery.Stats) *event.Event {
 	c.reports.Add(1)
 	report := ReportData{
-		Stats:                  c.sender.Stats(),
+		Stats:                  stats,
 		Unsplit:                c.recorder.UnsplitCounts(),
 		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
 		Final:                  c.hasSentFinalReport,
