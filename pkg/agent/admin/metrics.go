@@ -98,7 +98,7 @@ var Metrics = []Metric{
 		Help:  "Total number of events whose body, or only a part, such as its media, was omitted, by reason.",
 		Label: "reason",
 		Read: func(s Status) map[string]float64 {
-			return labeledSamples(s.Omitted, event.OmittedMemory, event.OmittedSettings)
+			return labeledSamples(s.Omitted, event.OmittedMemory, event.OmittedSettings, event.OmittedUndeliverable)
 		},
 	},
 	{

@@ -549,11 +549,15 @@ tests:
     eval_time: 45m
     exp_samples: []
 
-- name: bodies are omitted for lack of memory, and for other reasons
+- name: bodies are omitted for lack of memory, for a failing sink, and for other reasons
   interval: 1m
   input_series:
   - series: sidenote_events_without_body_total{service="full", reason="memory"}
     values: _x30 7x60
+  - series: sidenote_events_without_body_total{service="rejected", reason="undeliverable"}
+    values: 0x29 3x60
+  - series: sidenote_events_without_body_total{service="large", reason="size"}
+    values: 0+100x90
   - series: sidenote_events_without_body_total{service="private", reason="policy"}
     values: 0+100x90
   - series: sidenote_events_without_body_total{service="coder", reason="history"}
@@ -561,7 +565,7 @@ tests:
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteBodiesOmitted", alertstate="firing"})
     eval_time: 35m
-    exp_samples: [{labels: '{service="full"}', value: 1}]
+    exp_samples: [{labels: '{service="full"}', value: 1}, {labels: '{service="rejected"}', value: 1}]
   - expr: count by (service) (ALERTS{alertname="SidenoteBodiesOmitted", alertstate="firing"})
     eval_time: 45m
     exp_samples: []
