@@ -19,7 +19,9 @@ import (
 	"knative.dev/pkg/client/injection/ducks/duck/v1/addressable"
 )
 
-var brokerRef = &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Namespace: "models", Name: "default"}
+var brokerRef = &duckv1.KReference{
+	APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Namespace: "models", Name: "default",
+}
 
 func newBroker(class, channelKind, version string) *unstructured.Unstructured {
 	return &unstructured.Unstructured{Object: map[string]any{
@@ -56,7 +58,8 @@ func TestWhichSinksHaveASizeLimit(t *testing.T) {
 	}
 	// A KafkaChannel itself answers 503, from which the sidecar learns its real limit.
 	for kind, want := range map[string]bool{"NatsJetStreamChannel": true, "KafkaChannel": false, "InMemoryChannel": false} {
-		if got := resolver.hasSizeLimit(&duckv1.KReference{APIVersion: "messaging.knative.dev/v1alpha1", Kind: kind}); got != want {
+		ref := &duckv1.KReference{APIVersion: "messaging.knative.dev/v1alpha1", Kind: kind}
+		if got := resolver.hasSizeLimit(ref); got != want {
 			t.Errorf("%s: got %t, want %t", kind, got, want)
 		}
 	}
