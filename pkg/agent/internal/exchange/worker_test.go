@@ -126,13 +126,13 @@ func TestBuildersOfABacklog(t *testing.T) {
 	}
 }
 
-// The buffer has the working memory for one of these bodies at a time.
+// The queued bodies leave the working memory for only a few builders.
 func TestBuilderWithoutMemoryStartsOverAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := chatCall(1, 1)
 		table := `name,email,salary\n` + strings.Repeat(`Ann,ann@example.com,50000\n`, 4000)
 		c.request = strings.Replace(c.request, `"a"`, `"`+table+`"`, 1)
-		const settings, calls = "redact: {fields: [salary], values: [email]}", 8
+		const settings, calls = "redact: {fields: [salary], values: [email]}", 46
 		for _, procs := range []int{1, 8} {
 			// A builder yields while it has its working memory.
 			var counted atomic.Int64
