@@ -45,12 +45,28 @@ func mayBePythonCredential(text string, quote int) bool {
 		return false
 	}
 	literal, _ := quotedAt(text, quote)
-	for name := range strings.SplitSeq(literal[:strings.LastIndexByte(literal, '\'')+1], "'") {
-		if name = strings.TrimRight(name, `\`); slices.Contains(credentialHolders, name) || IsCredentialName("headers", name) {
+	for start, end := 0, 0; ; start = end + 1 {
+		distance := strings.IndexByte(literal[start:], '\'')
+		if distance < 0 {
+			return false
+		}
+		end = start + distance
+		name := literal[start : end-countBackslashes(literal[start:end])]
+		isBetweenStrings := strings.HasSuffix(name, ", ")
+		if isBetweenStrings || !mayEndInCredentialName(name) || isPlainPythonValue(literal[:start], literal[end+1:]) {
+			continue
+		}
+		if slices.Contains(credentialHolders, name) || IsCredentialName("headers", name) {
 			return true
 		}
 	}
-	return false
+}
+
+// isPlainPythonValue reports whether the string between two texts names nothing, as in {'topic': 'password'}.
+func isPlainPythonValue(before, after string) bool {
+	key, isValue := strings.CutSuffix(before, "': '")
+	key = key[strings.LastIndexByte(key, '\'')+1:]
+	return isValue && !strings.HasPrefix(after, ":") && !slices.Contains(namingFields, key)
 }
 
 func opensLiteral(c byte) bool {
@@ -58,6 +74,13 @@ func opensLiteral(c byte) bool {
 }
 
 func mayHaveCredentialField(text string) bool {
+	// Both the key before a string and the first key within it lead to a literal, which is read once.
+	lastQuote := -1
+	mayBeInLiteral := func(quote int) bool {
+		isNew := quote != lastQuote
+		lastQuote = quote
+		return isNew && mayBePythonCredential(text, quote)
+	}
 	for colon := 0; colon < len(text); colon++ {
 		distance := strings.IndexByte(text[colon:], ':')
 		if distance < 0 {
@@ -71,7 +94,7 @@ func mayHaveCredentialField(text string) bool {
 		if end <= 0 || text[end] != '"' {
 			isEscapedQuote := end > 0 && (text[end] == '2' || text[end] == '7') && strings.HasSuffix(text[:end], `\u002`)
 			isPythonKey := end > 0 && text[end] == '\''
-			if isEscapedQuote || (isPythonKey && mayBePythonCredential(text, strings.LastIndexByte(text[:end], '"'))) {
+			if isEscapedQuote || (isPythonKey && mayBeInLiteral(strings.LastIndexByte(text[:end], '"'))) {
 				return true
 			}
 			// The colon is within a string. Skip the others before the next quote, of which a log has many.
@@ -83,7 +106,7 @@ func mayHaveCredentialField(text string) bool {
 		}
 
 		mayBeLiteral := colon+3 < len(text) && (opensLiteral(text[colon+2]) || opensLiteral(text[colon+3]))
-		if mayBeLiteral && mayBePythonCredential(text, skipBlanks(text, colon+1)) {
+		if mayBeLiteral && mayBeInLiteral(skipBlanks(text, colon+1)) {
 			return true
 		}
 		isNested := text[end-1] == '\\'
@@ -278,14 +301,14 @@ func isASCIILetter(c byte) bool {
 }
 
 // hasEscapedASCII reports whether text has an escape from \u0020 to \u007f, which can hide a letter or a separator of a
-// name. It ignores those from \u0030 to \u003f, because common JSON encoders escape < and >.
+// name. It ignores \u0026 and those from \u0030 to \u003f, because common JSON encoders escape &, < and >.
 func hasEscapedASCII(text string) bool {
 	for len(text) >= len(`\u0020`) {
 		_, text, _ = strings.Cut(text, `\u00`)
 		if text == "" {
 			return false
 		}
-		if text[0] == '2' || ('4' <= text[0] && text[0] <= '7') {
+		if (text[0] == '2' && !strings.HasPrefix(text, "26")) || ('4' <= text[0] && text[0] <= '7') {
 			return true
 		}
 	}

@@ -34,6 +34,8 @@ func TestFastCheckSparesTextsAndSchemas(t *testing.T) {
 		`{"content":"x = {\"password\": \"x\", \"headers\": {}} password: 1"}`,
 		`{"tools":[{"parameters":{"properties":{"password":{"type":"string"}},"required":["password"]}}]}`,
 		`{"logprobs":[{"token":"key"}],"\u003c\u00e9":1}`,
+		`{"content":"[{'id': 1, 'topic': 'Reset password', 'sector': 'transport'}]"}`,
+		`{"content":"\t\"fmt\"\n scan(\u0026line)\n cut(line, \":\")"}`,
 		`":`, `:"`, `" :`, "",
 	} {
 		if MayHaveCredential(body) {

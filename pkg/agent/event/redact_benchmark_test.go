@@ -80,6 +80,10 @@ func BenchmarkRedact(b *testing.B) {
 	record := func() string {
 		return w.row(`{"id":%q,"time":%q,"age":%d,"country":%q,"amount":%.2f,"score":%.6f,"salary":%d}`)
 	}
+	toolResult := func(quote string) string {
+		rows := strings.NewReplacer(`":`, quote+": ", `"`, quote, ",", ", ").Replace("[" + fill(large, ",", record) + "]")
+		return w.chat(1, "", func() string { return rows })
+	}
 	line := func() string { return w.row("%s,%s,%d,%s,%.2f,%.6f,%d") }
 	number := func() string { return fmt.Sprintf("%.8f", w.NormFloat64()) }
 
@@ -91,6 +95,8 @@ func BenchmarkRedact(b *testing.B) {
 		{"records/600KB", predictPath, `{"instances":[` + fill(large, ",", record) + "]}"},
 		{"csv/600KB", "/invocations", "id,time,age,country,amount,score,salary\n" + fill(large, "\n", line)},
 		{"numbers/600KB", predictPath, `{"instances":[[` + fill(large, ",", number) + "]]}"},
+		{"json-result/600KB", chatPath, toolResult(`"`)},
+		{"repr-result/600KB", chatPath, toolResult("'")},
 	} {
 		for _, rules := range []struct{ name, settings string }{
 			{"default", ""},
