@@ -72,6 +72,17 @@ func IsSentence(name string) bool {
 		slices.ContainsFunc(words[1:], func(word string) bool { return slices.Contains(functionWords, word) }))
 }
 
+// IsMessage is [IsSentence], but also accepts "Invalid username or password". It is not for the names that a rule
+// selects, because "Salary after tax deductions" heads a column.
+func IsMessage(name string) bool {
+	words := strings.Fields(name)
+	marksMessage := func(word string) bool {
+		return word == "or" || word == "after" || word == "create" || isOneOf(word, "invalid", "wrong", "incorrect")
+	}
+	return len(words) >= minSentenceWords &&
+		(isOneOf(words[0], "after", "create") || slices.ContainsFunc(words, marksMessage) || IsSentence(name))
+}
+
 // IsFlag reports whether a value is yes, no, true or false, in any case. Such a value is a feature and no secret.
 func IsFlag(value string) bool {
 	return isOneOf(value, "yes", "no", "true", "false")
@@ -88,7 +99,7 @@ var (
 	notInSentence = regexp.MustCompile(`[A-Za-z]\d|\d[A-Za-z]|=`)
 )
 
-// IsHarmless reports whether a value is no secret although its name matches. If that name [IsSentence], a plain word, a
+// IsHarmless reports whether a value is no secret although its name matches. If that name [IsMessage], a plain word, a
 // number or a sentence is harmless too.
 func IsHarmless(value string, isBelowSentence bool) bool {
 	switch {

@@ -36,7 +36,7 @@ func (credentialMatcher) Label(parent, name string) *rewrite.Label {
 	switch {
 	case !payload.IsCredentialName(parent, name):
 		return nil
-	case secretname.IsSentence(name):
+	case secretname.IsMessage(name):
 		return sentenceLabel
 	}
 	return credentialLabel

@@ -25,9 +25,13 @@ func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
 		"password": {harmless}, "failed_password": {harmless}, "hashicorp_api_key": {harmless}, "isapi_key": {harmless},
 		"forgot_password_access_token": {harmless}, "Azure OpenAI API Key": {harmless}, "Azure SQL Admin Password": {harmless},
 		"aws secret access key": {harmless}, "My production database password": {harmless},
+		"Portland OR office password": {harmless}, "Wrong admin password": {harmless}, "Order afterhours portal password": {harmless},
 
 		"I forgot my password": {harmless, plain}, "Please enter your password": {harmless, plain},
 		"Customer cannot remember password": {harmless, plain}, "User forgot account password": {harmless, plain},
+		"Account name or password": {harmless, plain}, "Problems after changing password": {harmless, plain},
+		"Invalid Azure API key": {harmless, plain}, "Wrong Wi-Fi network password": {harmless, plain},
+		"Login failed - incorrect password": {harmless, plain}, "Create new secret key": {harmless, plain},
 
 		"has_password": {harmless, plain, keys}, "usesApiKey": {harmless, plain, keys},
 		"Forgot password": {harmless, plain, keys}, "IS-ACCESS-TOKEN": {harmless, plain, keys},
@@ -67,6 +71,8 @@ func TestMaskingOfLiteralsInStrings(t *testing.T) {
 		`{"a":"{\"password\": '«made-up»'}"}`,
 		`{"a":"{'note': '''it's \"so\"''', 'password': '''«made-up»'''}"}`,
 		`{"a":"{'user': 'ada'}, {'password': '«made-up»'}"}`,
+		`{"a":"[{'name': 'DB_PASSWORD', 'value': '«made-up»'}]"}`,
+		`{"a":"{'user': ': ', 'password': '«made-up»'}"}`,
 		`[{'user': 'ada', 'password': '«made-up»'}] and {"api_key": "«made-up»"}`,
 		`{"a":"{'password': «'ma→'***'»"}`,
 		`{"a":[{"Name":"DB_PASSWORD","Value":"«made-up»"},{"label":"Password","value":"stays"}]}`,
