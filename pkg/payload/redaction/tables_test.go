@@ -134,3 +134,72 @@ func TestValueApartFromItsName(t *testing.T) {
 func TestManyFlagsTakeLinearTime(t *testing.T) {
 	checkProse(t, strings.Repeat("--salary [MADEUP"+strings.Repeat("!", 50)+" ", 100_000)+"Utrecht")
 }
+
+func TestSentenceAfterABreakStays(t *testing.T) {
+	for _, table := range []string{"name,salary\nAda,MADEUP1", "name,salary,age\nAda,MADEUP1,3", "a, b, salary\nc, d, MADEUP1"} {
+		for _, gap := range []string{"\n\n", "\r\n\r\n", "\n```\n", "\n</doc>\n<doc>\n", "</doc>\n", "\n\nQuestion\n"} {
+			checkProse(t,
+				table+gap+"Who in Utrecht earns over 50,000?",
+				table+gap+"Compare Utrecht Q1, Utrecht Q2 and Q3.",
+				table+gap+"Take Utrecht in Q1.\nList Utrecht from 1,250,000 on, Utrecht first:",
+			)
+		}
+	}
+}
+
+func TestRowAfterABreakIsNoSentence(t *testing.T) {
+	const table = "name,salary,note\nAda,MADEUP1,new\n"
+	checkProse(t,
+		table+"\nBob,MADEUP1,When is my raise?",
+		table+"\nBob,MADEUP1...",
+		table+"\nMADEUP 1,5000.",
+		table+"Bob, MADEUP1, part time, remote.",
+		table+"\nBob,MADEUP1,new\nCy, MADEUP1, part time, remote.",
+		table+"\n\"Dear all, hello.\nBob\",MADEUP1,new",
+		"name, salary, note\nAda, MADEUP1, new\n\nBob, MADEUP1, When is my raise?",
+		"name, salary, note\nAda, MADEUP1, new\n\nBob, MADEUP1...",
+		"name,salary,note\nAda, MADEUP1, new\n\nBob, MADEUP1, When is my raise?",
+		"| name | salary | note\n|---|---|---\n| Ada | MADEUP1 | new\n\n| Bob | MADEUP1 | Why?",
+		"salary\tnote\tage\nMADEUP1\tnew\t3\n\n\tMADEUP1.",
+	)
+}
+
+func TestAnotherTableAfterABreak(t *testing.T) {
+	const table, other = "name,salary,age\nAda,MADEUP1,3\n", "city,stock\nUtrecht,412\n\"Utrecht, NL\",96\n"
+	checkProse(t,
+		table+"\n"+other,
+		table+"</doc>\n<doc>\n"+other+"\nIs Utrecht above 1,000?",
+		table+"\n"+other+"\nBob,MADEUP1,4\nCy,MADEUP1",
+		table+"\n"+other+"\nCy,MADEUP1",
+		table+"\n"+other+"salary,city\nMADEUP1,Utrecht",
+		table+"\nkey,value\nsalary,MADEUP1",
+		// These are rows.
+		table+"Bob,MADEUP\nCy,MADEUP",
+		table+"\nBob,MADEUP1\nCy,MADEUP1",
+		table+"\nBob,MADEUP\nCy,MADEUP,4",
+		table+"\nBob,\"MADEUP, net\",old\nCy,\"MADEUP, net\",young",
+		table+"\nHello, here is more:\nCy,MADEUP1",
+	)
+}
+
+func TestHeaderWithTheWordsOfAMessage(t *testing.T) {
+	checkProse(t, "city,Salary after tax deductions\nUtrecht,MADEUP", "Hourly wage or salary,city\nMADEUP,Utrecht")
+}
+
+func TestQuotedKeyIsReadWhole(t *testing.T) {
+	checkProse(t,
+		`[{'Salary in EUR': 'MADEUP', 'City': 'Utrecht', 'Net salary (2026)': ['MADEUP', 'MADEUP']}]`,
+		`[{"City": "Utrecht", "Ada's salary now" : "+1 MADEUP"}, ...]`,
+		"{\n  \"Salary per year\": \"MADEUP\",\n  \"City\": \"Utrecht\",\n[truncated]",
+		`Got {"out": "{\"Salary per year\": \"MADEUP\", \"City\": \"Utrecht\"`,
+		`{u' Salary per year': u'MADEUP', 'Salary: net': 'MADEUP', 'City': 'Utrecht'}`,
+		`for row in [{'City': 'Utrecht', 'Salary per year': 'MADEUP'}]:`,
+
+		`<a title="Salary survey">Utrecht</a>`,
+		`label = missing ? "No salary was given" : "Utrecht"`,
+		`line = "," + salary + ":" + Utrecht`,
+		`print("a,", salary, ":", Utrecht)`,
+		`case "bonus", "salary review": Utrecht()`,
+		`['Ghent', 'salary review', 'Utrecht']`,
+	)
+}

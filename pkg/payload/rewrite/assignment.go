@@ -36,20 +36,7 @@ func (p *pass) findAssignments(text string, hasEscapes bool) (matches []Match, h
 	// It also looks for names within a value, so that a wrong guess about one value cannot hide the next. The budget keeps
 	// that linear, and so does the limit on unclosed values, each of which is searched to the end of the text.
 	budget, covered, unclosedLeft := 4*len(text), 0, 32
-	for from := 0; !p.sparesNames && p.err == nil; {
-		start, end := p.Matcher.NextName(text, from)
-		if end == 0 {
-			break
-		}
-		hasName, from = true, start+1
-		a, isAssignment := readName(text, start, end)
-		name := a.name
-		if !isAssignment {
-			if a, isAssignment = a.findDistantValue(text); !isAssignment {
-				continue
-			}
-		}
-		from = name.End
+	maskValues := func(a assignment, name payload.Span) {
 		label := p.label(name.In(text))
 		for _, value := range a.values(text) {
 			if value.End == len(text) && unclosedLeft > 0 {
@@ -59,6 +46,27 @@ func (p *pass) findAssignments(text string, hasEscapes bool) (matches []Match, h
 				matches = append(matches, Match{Start: value.Start, End: value.End, Replacement: payload.Mask, Rule: rule})
 			}
 			budget, covered = budget-(value.End-value.Start), max(covered, value.End)
+		}
+	}
+	for from := 0; !p.sparesNames && p.err == nil; {
+		start, end := p.Matcher.NextName(text, from)
+		if end == 0 {
+			break
+		}
+		hasName, from = true, start+1
+		a, isAssignment := readName(text, start, end)
+		name := a.name
+		if !isAssignment {
+			a, isAssignment = a.findDistantValue(text)
+		}
+		if isAssignment {
+			from = name.End
+			maskValues(a, name)
+		}
+		if key, isKey := readQuotedKey(text, name); isKey && (!isAssignment || key.operator != a.operator) {
+			maskValues(key, key.name)
+		} else if !isAssignment {
+			continue
 		}
 		if budget < 0 || covered == len(text) {
 			from = max(from, covered)
@@ -110,6 +118,31 @@ func readName(text string, start, end int) (a assignment, isAssignment bool) {
 	operator, _ := utf8.DecodeRuneInString(text[a.operator:])
 	// In <field name="pin"> the value follows, but not in <entry key="pin"><value>.
 	return a, strings.ContainsRune(operators, operator) && !strings.HasPrefix(text[a.operator:], "><value")
+}
+
+// readQuotedKey extends a name to the key of a dictionary that contains it, as in {'Phone Number': 1}.
+func readQuotedKey(text string, name payload.Span) (_ assignment, isKey bool) {
+	before := text[max(0, name.Start-maxLineBytes):name.Start]
+	after := text[name.End:min(len(text), name.End+maxLineBytes)]
+	for _, quote := range []string{`"`, "'"} {
+		tail, rest, _ := strings.Cut(after, quote)
+		if rest = strings.TrimLeft(rest, " "); !strings.HasPrefix(rest, ":") {
+			continue
+		}
+		lead, head, isOpen := strings.CutLast(before, quote)
+		lead = strings.TrimRight(lead, " \t\r\n\\ub") // Python's strings can have a prefix.
+		a := assignment{
+			name:     payload.Span{Start: name.Start - len(head), End: name.End + len(tail)},
+			operator: name.End + len(after) - len(rest),
+		}
+		// Code also has such quotes around what is between two strings, as in "," + phone + ":", and in a list of cases.
+		isCode := strings.IndexAny(strings.TrimLeft(head, " "), ")]},;+\r\n") == 0 ||
+			(a.endsStatementHead(text) && !strings.Contains(a.linePrefix(text), "{"))
+		if isOpen && !isCode && (strings.HasSuffix(lead, "{") || strings.HasSuffix(lead, ",")) {
+			return a, true
+		}
+	}
+	return assignment{}, false
 }
 
 var (

@@ -249,6 +249,9 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 	const maxGapLines = 3
 
 	separator, first := string(table.separator), start
+	// followsBreak is true from a break to the next row. otherWidth is that of another table since the last break, or 0.
+	// That table does not end this one, because a later chunk of a document may continue it.
+	followsBreak, otherWidth, isPadded := false, 0, table.isLoose || separator == "|"
 	for gap, hasData := 0, false; start < len(s.text) && gap < maxGapLines && s.err == nil; {
 		line := lineAt(s.text, start)
 		end, content := start+len(line), line
@@ -265,18 +268,23 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		// Another table may begin here. If it may also be a row of this one, the columns of both apply.
 		hasSeparator, labels := strings.Contains(content, separator), table.columns
 		hasNames := separator != "|" && !s.isMasking && s.hasName(content) && !otherThanYear.MatchString(content)
-		if gap > 0 || hasNames || table.isOdd(content) {
+		if gap > 0 || followsBreak || hasNames || table.isOdd(content) {
 			below := lineAt(s.text, end)
 			switch other, isHeader := s.findHeader(start, line, ""); {
 			case isHeader && other.separator == table.separator && other.width == table.width:
 				table.columns = table.columns.union(other.columns)
 			case isHeader && (!hasSeparator || isRuleLine(below) || (table.isOdd(below) && !other.isOdd(below))):
 				return start, cells
+			case !isHeader && followsBreak && hasData && otherWidth == 0 && !table.isSentence(content, false):
+				otherWidth = s.otherTableWidth(table, end-len(content), end)
 			}
 		}
 		next := s.scanRow(table, end-len(content), end)
+		isSentence := followsBreak && next == end && table.isSentence(content, isPadded)
 		switch {
-		case hasSeparator && s.isRow(table, content, hasData, gap):
+		case len(s.cells) == otherWidth && !s.hasName(s.text[start:next]):
+			gap, end = 0, next
+		case hasSeparator && !isSentence && s.isRow(table, content, hasData, gap):
 			for i, cell := range s.cells {
 				s.readCell(cell, labels.inRow(i, len(s.cells)), nesting)
 			}
@@ -284,10 +292,14 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 				cells = append(cells, s.cellsBelowHeader()...)
 			}
 			gap, hasData, end = 0, true, next
+			followsBreak, isPadded = false, isPadded || (s.hasPadding && len(s.cells) == table.width)
 		case !hasData && !table.isCertain && !table.hasPlainHeader:
 			return first, cells
 		case !hasSeparator || !hasData:
 			gap++
+		}
+		if isBreak(content) {
+			followsBreak, otherWidth = true, 0
 		}
 		start = end
 	}
