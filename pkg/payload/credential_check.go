@@ -45,28 +45,18 @@ func mayBePythonCredential(text string, quote int) bool {
 		return false
 	}
 	literal, _ := quotedAt(text, quote)
-	for start, end := 0, 0; ; start = end + 1 {
-		distance := strings.IndexByte(literal[start:], '\'')
-		if distance < 0 {
-			return false
-		}
-		end = start + distance
-		name := literal[start : end-countBackslashes(literal[start:end])]
-		isBetweenStrings := strings.HasSuffix(name, ", ")
-		if isBetweenStrings || !mayEndInCredentialName(name) || isPlainPythonValue(literal[:start], literal[end+1:]) {
-			continue
-		}
-		if slices.Contains(credentialHolders, name) || IsCredentialName("headers", name) {
+	var key, previous string
+	for name := range strings.SplitSeq(literal[:strings.LastIndexByte(literal, '\'')+1], "'") {
+		name = name[:len(name)-countBackslashes(name)]
+		// Most pieces are between two strings, or are values that name nothing, as in {'topic': 'password'}.
+		mayBeName := !strings.HasSuffix(name, ", ") && mayEndInCredentialName(name) &&
+			(previous != ": " || slices.Contains(namingFields, key))
+		if mayBeName && (slices.Contains(credentialHolders, name) || IsCredentialName("headers", name)) {
 			return true
 		}
+		key, previous = previous, name
 	}
-}
-
-// isPlainPythonValue reports whether the string between two texts names nothing, as in {'topic': 'password'}.
-func isPlainPythonValue(before, after string) bool {
-	key, isValue := strings.CutSuffix(before, "': '")
-	key = key[strings.LastIndexByte(key, '\'')+1:]
-	return isValue && !strings.HasPrefix(after, ":") && !slices.Contains(namingFields, key)
+	return false
 }
 
 func opensLiteral(c byte) bool {
@@ -74,13 +64,7 @@ func opensLiteral(c byte) bool {
 }
 
 func mayHaveCredentialField(text string) bool {
-	// Both the key before a string and the first key within it lead to a literal, which is read once.
-	lastQuote := -1
-	mayBeInLiteral := func(quote int) bool {
-		isNew := quote != lastQuote
-		lastQuote = quote
-		return isNew && mayBePythonCredential(text, quote)
-	}
+	checked := -1 // The key before a literal and the first key within it both lead to its quote.
 	for colon := 0; colon < len(text); colon++ {
 		distance := strings.IndexByte(text[colon:], ':')
 		if distance < 0 {
@@ -93,8 +77,8 @@ func mayHaveCredentialField(text string) bool {
 		}
 		if end <= 0 || text[end] != '"' {
 			isEscapedQuote := end > 0 && (text[end] == '2' || text[end] == '7') && strings.HasSuffix(text[:end], `\u002`)
-			isPythonKey := end > 0 && text[end] == '\''
-			if isEscapedQuote || (isPythonKey && mayBeInLiteral(strings.LastIndexByte(text[:end], '"'))) {
+			isPythonKey := end > 0 && text[end] == '\'' && strings.LastIndexByte(text[:end], '"') != checked
+			if isEscapedQuote || (isPythonKey && mayBePythonCredential(text, strings.LastIndexByte(text[:end], '"'))) {
 				return true
 			}
 			// The colon is within a string. Skip the others before the next quote, of which a log has many.
@@ -105,9 +89,11 @@ func mayHaveCredentialField(text string) bool {
 			continue
 		}
 
-		mayBeLiteral := colon+3 < len(text) && (opensLiteral(text[colon+2]) || opensLiteral(text[colon+3]))
-		if mayBeLiteral && mayBeInLiteral(skipBlanks(text, colon+1)) {
-			return true
+		if colon+3 < len(text) && (opensLiteral(text[colon+2]) || opensLiteral(text[colon+3])) {
+			checked = skipBlanks(text, colon+1)
+			if mayBePythonCredential(text, checked) {
+				return true
+			}
 		}
 		isNested := text[end-1] == '\\'
 		end -= countBackslashes(text[:end])

@@ -75,12 +75,7 @@ func IsSentence(name string) bool {
 // IsMessage is [IsSentence], but also accepts "Invalid username or password". It is not for the names that a rule
 // selects, because "Salary after tax deductions" heads a column.
 func IsMessage(name string) bool {
-	words := strings.Fields(name)
-	marksMessage := func(word string) bool {
-		return word == "or" || word == "after" || word == "create" || isOneOf(word, "invalid", "wrong", "incorrect")
-	}
-	return len(words) >= minSentenceWords &&
-		(isOneOf(words[0], "after", "create") || slices.ContainsFunc(words, marksMessage) || IsSentence(name))
+	return IsSentence(name) || (len(strings.Fields(name)) >= minSentenceWords && messageWord.MatchString(name))
 }
 
 // IsFlag reports whether a value is yes, no, true or false, in any case. Such a value is a feature and no secret.
@@ -91,6 +86,8 @@ func IsFlag(value string) bool {
 var (
 	functionWords = strings.Fields("I my me you your our their his her a an the this to is was not with without " +
 		"can cannot can't does has have forgot forgets lost need needs want wants")
+	// messageWord leaves out a capital within a label, as in "Portland OR office password".
+	messageWord = regexp.MustCompile(`(^|\s)(or|after|create|(?i:invalid|wrong|incorrect))\s|^(?i:after|create)\s`)
 	// version takes long numbers only after an operator, because a date can be a password.
 	version = regexp.MustCompile(`^(([\^v]|[<>=~]=?)\d+(\.(\d+|x)){1,2}|\d\d?(\.(0|[1-9]\d{0,2})){1,2})` +
 		`(-(alpha|beta|rc)\.?\d{0,2})?$`)

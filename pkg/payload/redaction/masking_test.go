@@ -25,7 +25,8 @@ func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
 		"password": {harmless}, "failed_password": {harmless}, "hashicorp_api_key": {harmless}, "isapi_key": {harmless},
 		"forgot_password_access_token": {harmless}, "Azure OpenAI API Key": {harmless}, "Azure SQL Admin Password": {harmless},
 		"aws secret access key": {harmless}, "My production database password": {harmless},
-		"Portland OR office password": {harmless}, "Wrong admin password": {harmless}, "Order afterhours portal password": {harmless},
+		"Portland OR office password": {harmless}, "Wrong admin password": {harmless},
+		"Order afterhours portal password": {harmless},
 
 		"I forgot my password": {harmless, plain}, "Please enter your password": {harmless, plain},
 		"Customer cannot remember password": {harmless, plain}, "User forgot account password": {harmless, plain},

@@ -65,8 +65,6 @@ func (p *pass) findAssignments(text string, hasEscapes bool) (matches []Match, h
 		}
 		if key, isKey := readQuotedKey(text, name); isKey && (!isAssignment || key.operator != a.operator) {
 			maskValues(key, key.name)
-		} else if !isAssignment {
-			continue
 		}
 		if budget < 0 || covered == len(text) {
 			from = max(from, covered)
