@@ -106,6 +106,9 @@ const (
 	DurationMS = "durationms" // The latency in milliseconds. A handshake has none.
 	EndedBy    = "endedby"    // EndedByClient or EndedByServer.
 	Cancelled  = "cancelled"  // With EndedByClient: BeforeOutput or DuringOutput.
+
+	Tokens    = "sidenotetokens"    // Usage.Tokens.
+	Auxiliary = "sidenoteauxiliary" // "true" for Usage.Auxiliary.
 )
 
 // The extensions that describe the data.

@@ -92,6 +92,8 @@ var attributes = map[string]Properties{
 	DurationMS: {Kinds: outcomes, IsEssential: true},
 	EndedBy:    {Kinds: failures, IsEssential: true},
 	Cancelled:  {Kinds: failures, IsEssential: true},
+	Tokens:     {Kinds: []string{KindUsage}, IsEssential: true},
+	Auxiliary:  {Kinds: []string{KindUsage}, IsEssential: true},
 
 	Omitted:            {Kinds: withBodies, IsEssential: true},
 	Partial:            {Kinds: []string{KindFailure}, IsEssential: true},

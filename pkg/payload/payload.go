@@ -105,6 +105,8 @@ type Metadata struct {
 	IsStream bool
 	// BackgroundID is the ID of a response generated in the background. Polls with the same ID repeat the same usage.
 	BackgroundID string
+	// IsModelInMessage reports that RequestModel comes from a gRPC message.
+	IsModelInMessage bool
 }
 
 // Failure returns the error type of a response that failed according to its body, or "". Call it when the server has
@@ -126,12 +128,13 @@ func (m Metadata) IsLLM() bool {
 func (m Metadata) Attributes() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		isLLM := m.IsLLM()
+		isModelInBody := m.Protocol == ProtocolGeneric || m.Protocol == ProtocolMLflow || m.IsModelInMessage
 		attributes := [...]struct {
 			name, value string
 			applies     bool
 		}{
 			{cloudevent.GenAIOperation, string(m.Operation), isLLM},
-			{cloudevent.GenAIRequestModel, m.RequestModel, isLLM || m.Protocol == ProtocolGeneric || m.Protocol == ProtocolMLflow},
+			{cloudevent.GenAIRequestModel, m.RequestModel, isLLM || isModelInBody},
 			{cloudevent.GenAIResponseModel, m.ResponseModel, isLLM},
 			{cloudevent.GenAIFinishReasons, strings.Join(m.FinishReasons, ","), true},
 			{cloudevent.GenAIInputTokens, formatCount(m.Usage.InputTokens), isLLM},

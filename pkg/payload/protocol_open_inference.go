@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
 
 // ProtocolOpenInference is the Open Inference Protocol as JSON, with binary tensors, or over gRPC.
@@ -84,8 +85,14 @@ func (openInference) matchResponse(frame gjson.Result) bool {
 	return frame.Get("outputs.0.datatype").Exists()
 }
 
-func (openInference) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
+func (openInference) readRequestMetadata(d Decoder, body Body, metadata *Metadata) {
 	metadata.RequestModel = modelFromPath(d.RawPath)
+	if metadata.RequestModel == "" && d.IsGRPCInfer() {
+		message := tensor.ParseProtobuf(body.Data, true)
+		if isCut := message.IsMalformed && strings.HasSuffix(jsonview.View(body.Data), message.Model); !isCut {
+			metadata.RequestModel, metadata.IsModelInMessage = ClipLabel(message.Model), true
+		}
+	}
 }
 
 // modelFromPath returns the name in a path such as /v1/models/NAME:predict or /v2/models/NAME/infer.

@@ -128,6 +128,24 @@ func ClassifyRoute(method, requestPath string) RouteKind {
 // usage, which is not billed again. So they are matched as whole paths, or a client could append a suffix to evade a bill.
 var DerenderPaths = []string{"/v1/chat/completions/derender", "/v1/completions/derender"}
 
+// auxiliarySuffixes identify the endpoints that only tokenize a prompt, render it or count its tokens. They are matched
+// as suffixes, because gateways add path prefixes.
+var auxiliarySuffixes = []string{
+	"/tokenize", "/detokenize", "/chat_tokenize", // vLLM, SGLang, llama.cpp and TGI
+	"/completions/render", "/responses/render", "/messages/render", "/apply-template", // vLLM and llama.cpp
+	"/count_tokens", "/responses/input_tokens", // Anthropic and OpenAI
+	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
+}
+
+// isAuxiliaryPath reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call
+// is not inference, and is logged only if its path is selected or is not among [Routes].
+func isAuxiliaryPath(requestPath string) bool {
+	// An inference path can end with a model's name, and a model may be called "tokenize".
+	endsPath := func(suffix string) bool { return strings.HasSuffix(requestPath, suffix) }
+	hasSuffix := slices.ContainsFunc(auxiliarySuffixes, endsPath) && !IsGenericInferencePath(requestPath)
+	return hasSuffix || slices.Contains(DerenderPaths, requestPath)
+}
+
 // minStoredIDBytes is the length from which a response's ID cannot be a word of a path by chance.
 const minStoredIDBytes = 16
 

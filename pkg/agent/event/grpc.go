@@ -60,6 +60,16 @@ func parseSingleGRPCMessage(body []byte) (message []byte, isCompressed, ok bool)
 	return body[grpcframe.PrefixBytes:], body[0] == 1, true
 }
 
+// messageHead returns data, a result of Body.decode, unless that is a truncated and compressed message. It then returns
+// the decompressed beginning, which names the model.
+func (b *Body) messageHead(data []byte) []byte {
+	const maxBytes = 4 << 10
+	if len(data) > grpcframe.PrefixBytes && data[0] == 1 { // No protobuf field begins with 1.
+		data, _ = b.decompress(data[grpcframe.PrefixBytes:], b.MessageEncoding, maxBytes)
+	}
+	return data
+}
+
 // endsAtGRPCMessageBoundary reports whether body consists only of complete gRPC messages.
 func endsAtGRPCMessageBoundary(body []byte) bool {
 	for len(body) >= grpcframe.PrefixBytes {

@@ -23,17 +23,20 @@ type usageAttributes struct {
 	request, response []Attribute
 	omitted           []string
 	user              payload.Claim
+	call              payload.Call
 }
 
 func (x *Exchange) usageAttributes() *usageAttributes {
 	if x.usage == nil {
-		x.usage = new(usageAttributes)
+		x.usage = &usageAttributes{call: payload.Call{Method: x.Method, Path: x.Path, RequestDecoder: x.Decoder}}
 	}
 	return x.usage
 }
 
 func (u *usageAttributes) addRequest(c *content) {
 	u.request, u.user = appendPayloadAttributes(nil, c.decoded), c.claims.User
+	decoder := c.decoder // A reference to c would keep its body.
+	u.call.RequestDecoder, u.call.IsForm = func() payload.Decoder { return decoder }, c.isForm
 }
 
 func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *content, isFailure bool) {
@@ -47,6 +50,32 @@ func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *conten
 	if isUnread && x.decoder.Family() == payload.FamilyLLM && c.decoded.Usage == (payload.Usage{}) {
 		u.omitted = []string{cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens}
 	}
+
+	// The table has the same attributes for its row.
+	call, value := &u.call, func(name string) string { return findAttribute(u.response, name) }
+	call.Status, call.HasFailed, call.IsUnsplit = int64(response.Status), isFailure, c.unsplitReason != ""
+	call.ResponseModel, call.ResponseID = value(cloudevent.GenAIResponseModel), c.decoded.ResponseID
+	call.FinishReasons, call.ErrorType = value(cloudevent.GenAIFinishReasons), value(cloudevent.GenAIErrorType)
+	call.InputTokens = parseCount(value(cloudevent.GenAIInputTokens))
+	call.OutputTokens = parseCount(value(cloudevent.GenAIOutputTokens))
+	call.HasOutput = value(cloudevent.GenAIFirstTokenMS) != ""
+	body := payload.Body{ContentType: c.contentType, Data: c.data}
+	if c.data == nil {
+		body.Data = c.partialData
+	}
+	call.ReadResponse(body)
+}
+
+func findAttribute(attributes []Attribute, name string) string {
+	if i := slices.IndexFunc(attributes, func(a Attribute) bool { return a.Name == name }); i >= 0 {
+		return attributes[i].Value
+	}
+	return ""
+}
+
+func parseCount(attribute string) int64 {
+	count, _ := strconv.ParseInt(cmp.Or(attribute, "0"), 10, 64) // This package has formatted it.
+	return count
 }
 
 // IsUsage reports whether an event was built by [Builder.Usage].
@@ -74,6 +103,12 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 	for _, attribute := range u.response {
 		specific = setAttribute(specific, attribute.Name, attribute.Value)
 	}
+	call := &u.call
+	call.Model = payload.ChooseModel(findAttribute(u.request, cloudevent.GenAIRequestModel), call.Path, call.ResponseModel)
+	specific = appendAttribute(specific, cloudevent.Tokens, call.Tokens())
+	if call.IsAuxiliary() {
+		specific = appendAttribute(specific, cloudevent.Auxiliary, "true")
+	}
 	ban := b.payloadBan()
 	if b.settings.IsUnconfirmed || ban == OmittedSettings {
 		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
@@ -99,23 +134,19 @@ func (b *Builder) UsageBytes(x *Exchange) int64 {
 
 // usageData builds the data of a usage event from its attributes alone, so whatever restricts them restricts it too.
 func (b *Builder) usageData(e *Event) []byte {
-	count := func(name string) int64 {
-		value, _ := strconv.ParseInt(cmp.Or(extension(e, name), "0"), 10, 64) // This package has formatted it.
-		return value
-	}
+	count := func(name string) int64 { return parseCount(extension(e, name)) }
+	requested, answered := extension(e, cloudevent.GenAIRequestModel), extension(e, cloudevent.GenAIResponseModel)
 	usage := cloudevent.Usage{
-		Model:            extension(e, cloudevent.GenAIRequestModel),
+		Model:            cmp.Or(payload.ChooseModel(requested, e.Subject(), answered), e.Source()),
 		Outcome:          cloudevent.OutcomeSuccess,
 		InputTokens:      count(cloudevent.GenAIInputTokens),
 		CachedTokens:     count(cloudevent.GenAICachedTokens),
 		CacheWriteTokens: count(cloudevent.GenAICacheWriteTokens),
 		OutputTokens:     count(cloudevent.GenAIOutputTokens),
 		ReasoningTokens:  count(cloudevent.GenAIReasoningTokens),
+		Tokens:           extension(e, cloudevent.Tokens),
+		Auxiliary:        extension(e, cloudevent.Auxiliary) != "",
 		Metadata:         map[string]string{},
-	}
-	if usage.Model == "" {
-		fromPath := payload.ForPath(e.Subject()).RequestMetadata(payload.Body{}).RequestModel
-		usage.Model = cmp.Or(fromPath, extension(e, cloudevent.GenAIResponseModel), e.Source())
 	}
 	switch extension(e, cloudevent.EndedBy) {
 	case cloudevent.EndedByServer:

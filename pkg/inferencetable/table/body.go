@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"cmp"
 	"regexp"
 	"unicode/utf8"
 	"unsafe"
@@ -28,22 +29,21 @@ func (x *Exchange) RequestDecoder() payload.Decoder {
 	return payload.Detect(request)
 }
 
-// NamesLLM reports whether x.Model was taken from an LLM call or a multipart form, and not from a predictive protocol.
+// Call returns what a bill needs to know of the exchange, before [payload.Call.ReadResponse].
+func (x *Exchange) Call() payload.Call {
+	return payload.Call{
+		Method: x.Method, Path: x.Path, Model: x.Model, RequestDecoder: x.RequestDecoder,
+		IsForm: x.RequestBody().IsForm(), LacksRequest: !x.HasWholeRequest(),
+		Status: x.Status, ResponseModel: x.ResponseModel, ResponseID: x.ResponseID,
+		FinishReasons: x.FinishReason, ErrorType: x.ErrorType,
+		InputTokens: *cmp.Or(x.InputTokens, new(int64)), OutputTokens: *cmp.Or(x.OutputTokens, new(int64)),
+		HasFailed: x.HasFailed(), HasOutput: x.FirstTokenMS != nil, IsUnsplit: x.Unsplit != "",
+	}
+}
+
+// NamesLLM is [payload.Call.NamesLLM].
 func (x *Exchange) NamesLLM() bool {
-	if x.Model == "" {
-		return false
-	}
-	if x.ResponseModel != "" || payload.ForPath(x.Path).Family() == payload.FamilyLLM {
-		return true
-	}
-	// If the request is in no known protocol, assume an LLM only if its URL path was logged or its body is a multipart
-	// form. Without a path, as with KServe's logger, Model may have come from a predictive model's response.
-	// A model and an input alone are not enough, because a predictive model has them too, and counts no tokens.
-	decoder := x.RequestDecoder()
-	if decoder.Family() == payload.FamilyGeneric {
-		return (x.Path != "" && !decoder.NamesModel) || x.RequestBody().IsForm()
-	}
-	return decoder.Family() == payload.FamilyLLM
+	return new(x.Call()).NamesLLM()
 }
 
 // RequestBody returns the request body, whichever column holds it. Its Data is not a copy, and must not be modified.

@@ -114,6 +114,8 @@ func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 	case info.Decoder().IsTentative():
 		// Capture enough to detect the protocol, which is needed to tell whether the response is a failure.
 		return detectionBytes
+	case c.readsRequest(info) && info.Decoder().IsGRPCInfer():
+		return detectionBytes // The message begins with the model's name.
 	default:
 		return 0
 	}

@@ -48,24 +48,6 @@ func joinPaths(bases []string, suffixes ...string) []string {
 	return paths
 }
 
-// auxiliarySuffixes identify the endpoints that only tokenize a prompt, render it or count its tokens. They are matched
-// as suffixes, because gateways add path prefixes.
-var auxiliarySuffixes = []string{
-	"/tokenize", "/detokenize", "/chat_tokenize", // vLLM, SGLang, llama.cpp and TGI
-	"/completions/render", "/responses/render", "/messages/render", "/apply-template", // vLLM and llama.cpp
-	"/count_tokens", "/responses/input_tokens", // Anthropic and OpenAI
-	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
-}
-
-// IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call is
-// not inference, and is logged only if its path is selected or is not among [payload.Routes].
-func IsAuxiliary(requestPath string) bool {
-	// An inference path can end with a model's name, and a model may be called "tokenize".
-	endsPath := func(suffix string) bool { return strings.HasSuffix(requestPath, suffix) }
-	hasSuffix := slices.ContainsFunc(auxiliarySuffixes, endsPath) && !payload.IsGenericInferencePath(requestPath)
-	return hasSuffix || slices.Contains(payload.DerenderPaths, requestPath)
-}
-
 // VolatileFields returns the patterns of the response fields that differ between two equal answers. A * is any element
 // of a list.
 func VolatileFields(protocol payload.Protocol) []string {

@@ -46,6 +46,7 @@ func Request(x *table.Exchange) payload.Payload {
 	if decoder.Family() == payload.FamilyPredictive || isOnlyInBody {
 		x.Model = cmp.Or(x.Model, request.RequestModel)
 	}
+	x.Model = payload.ChooseModel(x.Model, x.Path, "") // The response supplies the model that answered.
 	x.SanitizeShortColumns()
 	return request
 }
@@ -72,8 +73,7 @@ func Response(x *table.Exchange) payload.Payload {
 		addSearchLines(x, search.Reveal(x.Output+"\n"+x.Reasoning))
 	}
 	if response.Protocol.Family() == payload.FamilyPredictive {
-		inPath := payload.ForPath(x.Path).RequestMetadata(payload.Body{}).RequestModel
-		x.Model = cmp.Or(x.Model, inPath, response.ResponseModel)
+		x.Model = payload.ChooseModel(x.Model, x.Path, response.ResponseModel)
 	}
 	x.SanitizeShortColumns()
 	return response

@@ -113,12 +113,6 @@ func Reasoning(p payload.Payload) string {
 	return strings.Join(lines, "\n")
 }
 
-// IsModelLoad reports whether a finish reason says that a request only loaded or unloaded the model, as a request to
-// Ollama without a prompt does.
-func IsModelLoad(finishReason string) bool {
-	return finishReason == "load" || finishReason == "unload"
-}
-
 // IsTokenLimit reports whether a finish reason says that an answer reached its token limit.
 func IsTokenLimit(finishReason string) bool {
 	limits := []string{"length", "limit", "max_tokens", "max_output_tokens", "model_context_window_exceeded"}
