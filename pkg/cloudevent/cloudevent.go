@@ -97,6 +97,9 @@ const (
 	ThreadID          = "threadid"          // One history within a session, such as a sub-agent's.
 	ParentThreadID    = "parentthreadid"    // The ThreadID or SessionID of a sub-agent's caller.
 	BodyAttributes    = "bodyattributes"    // The attributes from a body: userid=metadata.user_id.
+
+	BodyUserID    = "sidenotebodyuser"    // An omitted body's user, if the logger defines UserID, and that has no value.
+	BodySessionID = "sidenotebodysession" // Likewise for SessionID.
 )
 
 // The extensions that describe the outcome.

@@ -86,6 +86,8 @@ var attributes = map[string]Properties{
 	ThreadID:          {Kinds: both, FollowsSettings: true, IsMetadata: true},
 	ParentThreadID:    {Kinds: both, FollowsSettings: true, IsMetadata: true},
 	BodyAttributes:    {Kinds: both, IsEssential: true, FollowsSettings: true},
+	BodyUserID:        {Kinds: requests, FollowsSettings: true, IsText: true},
+	BodySessionID:     {Kinds: requests, FollowsSettings: true, IsText: true},
 
 	StatusCode: {Kinds: outcomes, IsEssential: true},
 	GRPCStatus: {Kinds: outcomes},

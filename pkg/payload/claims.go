@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -27,6 +28,19 @@ type Claims struct {
 // Claim is a value of at most 1 KiB, and the field that holds it, such as metadata.user_id. It is zero without a value.
 type Claim struct {
 	Field, Value string
+}
+
+// StandsFor returns the attribute whose rules apply to the named one: userid for sidenotebodyuser, sessionid for
+// sidenotebodysession, and otherwise the attribute itself.
+func StandsFor(attribute string) string {
+	switch attribute {
+	case cloudevent.BodyUserID:
+		return cloudevent.UserID
+	case cloudevent.BodySessionID:
+		return cloudevent.SessionID
+	default:
+		return attribute
+	}
 }
 
 func newClaim(field, value string) Claim {

@@ -43,20 +43,32 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	byName := map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session}
 	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
+		carrier := b.claimAttribute(name)
 		switch {
 		case claim.Value == "", claim.Value == payload.Mask, isSet, b.isDenied(claim.Value):
 		case slices.Contains(listedNames(e, cloudevent.Redacted), name): // The body has a placeholder.
-		case isConfigured(&b.settings, name):
-			// Never fill a configured attribute from the client's body, because subscribers may trust it.
 		case metadata.ValidateValue(claim.Value) != nil:
-			omitted = append(omitted, name)
+			omitted = append(omitted, carrier)
 		default:
-			attributes = appendAttribute(attributes, name, claim.Value)
-			fields.Set(name, claim.Field)
+			attributes = appendAttribute(attributes, carrier, claim.Value)
+			fields.Set(carrier, claim.Field)
 		}
 	}
 	attributes = appendAttribute(attributes, cloudevent.BodyAttributes, fields.Encode())
 	return New(b.limitAttributes(attributes, omitted, e.DataContentType()), e.DataContentType(), nil)
+}
+
+// claimAttribute returns the attribute for a body's userid or sessionid. It is never one that the settings define,
+// because subscribers may trust that.
+func (b *Builder) claimAttribute(name string) string {
+	switch {
+	case !isConfigured(&b.settings, name):
+		return name
+	case name == cloudevent.UserID:
+		return cloudevent.BodyUserID
+	default:
+		return cloudevent.BodySessionID
+	}
 }
 
 // isConfigured reports whether the settings define the named attribute, from any source.

@@ -57,10 +57,10 @@ func (b *Builder) pseudonymize(
 			value = b.withoutPseudonymizedHeaders(value)
 		} else if isFixed := value == b.settings.Metadata[name]; !isFixed {
 			path := strings.TrimPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix)
-			value = b.pseudonymizer.Attribute(name, cmp.Or(path, bodyTexts[name]), value)
+			value = b.pseudonymizer.Attribute(payload.StandsFor(name), cmp.Or(path, bodyTexts[name]), value)
 		}
 		if value != attribute.Value {
-			changed = append(changed, name)
+			changed = append(changed, payload.StandsFor(name))
 		}
 		if value != payload.Mask || value == attribute.Value { // A mask would make all users one.
 			kept = appendAttribute(kept, name, value)

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -180,7 +181,7 @@ func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Ev
 	mayUnlist := isFromController || extension(e, cloudevent.AgentInstance) == b.pod.Instance
 
 	isForbidden := func(a Attribute) bool {
-		properties, isDefined := cloudevent.Lookup(a.Name)
+		properties, isDefined := cloudevent.Lookup(payload.StandsFor(a.Name))
 		_, isFixed := b.settings.Metadata[a.Name]
 		switch {
 		case a.Name == cloudevent.Unconfirmed:
