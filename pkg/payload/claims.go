@@ -154,13 +154,17 @@ func (u *UserFields) Claim() (number Claim) {
 	return number
 }
 
-// formLabel returns the short value of a multipart form's field. It ignores files and truncated values.
+// formLabel returns the value of a multipart form's field, or "" if it is long or truncated. Of repeated fields, the
+// last counts, as in FastAPI. It ignores files.
 func formLabel(form, name string) string {
+	var last bodyparse.Span
 	for part := range bodyparse.FormParts(form) {
-		value, isWhole := part.Content.In(form), part.Content.End < len(form)
-		if part.Name == name && !part.IsFile && isWhole && len(value) <= jsonview.MaxLabelBytes {
-			return strutil.ValidUTF8(strings.Clone(value))
+		if part.Name == name && !part.IsFile {
+			last = part.Content
 		}
 	}
-	return ""
+	if last.End == len(form) || len(last.In(form)) > jsonview.MaxLabelBytes {
+		return ""
+	}
+	return strutil.ValidUTF8(strings.Clone(last.In(form)))
 }

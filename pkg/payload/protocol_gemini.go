@@ -79,9 +79,14 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 		case "usageMetadata":
 			thoughts := tokenCount(value.Get("thoughtsTokenCount"))
 			toolResults := tokenCount(value.Get("toolUsePromptTokenCount"))
+			input := tokenCount(value.Get("promptTokenCount")) + toolResults
+			cached := tokenCount(value.Get("cachedContentTokenCount"))
+			if cached == 0 && input == s.usage.InputTokens {
+				cached = s.usage.CachedTokens
+			}
 			s.setUsage(Usage{
-				InputTokens:     tokenCount(value.Get("promptTokenCount")) + toolResults,
-				CachedTokens:    tokenCount(value.Get("cachedContentTokenCount")),
+				InputTokens:     input,
+				CachedTokens:    cached,
 				OutputTokens:    tokenCount(value.Get("candidatesTokenCount")) + thoughts,
 				ReasoningTokens: thoughts,
 			})

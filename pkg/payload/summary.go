@@ -160,6 +160,23 @@ func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	}
 }
 
+// keepCacheCounts restores the earlier cache counts that a report has replaced by 0. Zeros count only if tokens have
+// moved into or out of the cache: the input count has then changed, or the counts still have the same sum.
+func (c *tokenCounts) keepCacheCounts(earlier *tokenCounts) {
+	input, earlierInput := max(c.prompt, c.input), max(earlier.prompt, earlier.input)
+	separate, earlierSeparate := c.cacheRead+c.cacheCreation, earlier.cacheRead+earlier.cacheCreation
+	if input != 0 && input != earlierInput {
+		return
+	}
+	c.cached, c.cacheWrite = cmp.Or(c.cached, earlier.cached), cmp.Or(c.cacheWrite, earlier.cacheWrite)
+	if input+separate != earlierInput+earlierSeparate {
+		c.cacheRead, c.cacheCreation = cmp.Or(c.cacheRead, earlier.cacheRead), cmp.Or(c.cacheCreation, earlier.cacheCreation)
+	}
+	if c.cacheRead+c.cacheCreation == earlierSeparate {
+		c.prompt, c.input = earlier.prompt, earlier.input
+	}
+}
+
 // normalize converts the counts to a Usage whose input includes cached tokens and audio, and whose output includes
 // reasoning. Some servers leave these out. That shows when the total exceeds input plus output, when the cached tokens
 // or the audio exceed the input, or when the reasoning tokens exceed the output.
@@ -286,8 +303,10 @@ func (s *summary) observeUsage(usage gjson.Result) {
 		return
 	}
 	s.hasUsage = true
+	earlier := s.counts
 	s.counts.read(usage, maxUsageDepth)
 	s.counts.readIterations(usage.Get("iterations"))
+	s.counts.keepCacheCounts(&earlier)
 	s.setUsage(s.counts.normalize())
 }
 
