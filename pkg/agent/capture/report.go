@@ -18,6 +18,8 @@ import (
 // ReportData is the JSON data of a report event. Its keys are frozen: see docs/reference/stability.md.
 type ReportData struct {
 	delivery.Stats
+	// MissingRequests counts the shed requests that no exchange's weight includes, for today and yesterday by UTC date.
+	MissingRequests map[string]int `json:"missingRequests,omitempty"`
 	// Unsplit counts the WebSockets and gRPC streams whose messages were not logged one by one, by reason.
 	Unsplit map[string]uint64 `json:"unsplit,omitempty"`
 	// UnsplitSinceLastReport is true if a connection counted in Unsplit was open at any time since the last report.
@@ -93,6 +95,7 @@ func (c *Capture) newReportLocked(stats delivery.Stats) *event.Event {
 	c.reports.Add(1)
 	report := ReportData{
 		Stats:                  stats,
+		MissingRequests:        c.recorder.MissingRequests(),
 		Unsplit:                c.recorder.UnsplitCounts(),
 		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
 		Final:                  c.hasSentFinalReport,

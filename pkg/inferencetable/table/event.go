@@ -38,6 +38,9 @@ type Event struct {
 	// RequestsWhileOff is a report's count of the requests that the agent has served while logging was off, since the
 	// agent started.
 	RequestsWhileOff uint64
+	// MissingRequests is a report's count of the shed requests that no sampling weight includes, for the report's UTC day
+	// and for the day before. A later report replaces both.
+	MissingRequests [2]uint64
 	// ShedEvents counts the earlier events that the sidecar dropped under overload. The sampling weight of this event's
 	// exchange was raised to make up for them.
 	ShedEvents uint64

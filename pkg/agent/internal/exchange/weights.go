@@ -20,11 +20,34 @@ const maxShedGroups = 2048
 // admitted, that is, not shed, so that no tenant pays for another. It is safe for concurrent use.
 //
 // A weight that finds no such exchange is dropped, and its events remain gaps. That happens if there are too many
-// groups, and at midnight UTC, because the table matches shedevents with the gaps of the same day.
+// groups, and at midnight UTC, because the table matches shedevents with the gaps of the same day. Reports count it.
 type shedWeights struct {
 	mu     sync.Mutex
 	day    time.Time
 	groups map[uint64]*shedGroup
+	// missing sums the weights that no exchange has taken, for day and for the day before.
+	missing map[time.Time]int
+}
+
+// MissingRequests returns how many shed requests no logged exchange represents so far, by UTC date. It covers the day
+// of the latest exchange and the day before, and omits zeros. A count falls when an exchange takes over a weight.
+func (r *Recorder) MissingRequests() map[string]int {
+	w := &r.shedWeights
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	byDate := map[string]int{}
+	for day, count := range w.missing {
+		if count > 0 {
+			byDate[day.Format(time.DateOnly)] = count
+		}
+	}
+	return byDate
+}
+
+const oneDay = 24 * time.Hour
+
+func receivedOn(info *event.Exchange) time.Time {
+	return info.ReceivedAt.UTC().Truncate(oneDay)
 }
 
 // shedGroup has two weights, because failures bypass sampling. With a sampling rate of 10, suppose that 29 exchanges
@@ -41,9 +64,10 @@ type shedGroup struct {
 
 // isTodayLocked reports whether an exchange belongs to the day of the groups. One of a later day starts that day.
 func (w *shedWeights) isTodayLocked(info *event.Exchange) bool {
-	day := info.ReceivedAt.Truncate(24 * time.Hour)
+	day := receivedOn(info)
 	if day.After(w.day) {
 		w.day, w.groups = day, map[uint64]*shedGroup{}
+		w.missing = map[time.Time]int{day.Add(-oneDay): w.missing[day.Add(-oneDay)]}
 	}
 	return day.Equal(w.day)
 }
@@ -73,6 +97,7 @@ func (w *shedWeights) addExchange(info *event.Exchange, builder *event.Builder) 
 	group.exchanges++
 	if info.IsSelected() {
 		group.sampledRate += max(info.SampledRate, 1)
+		w.missing[receivedOn(info)] += max(info.SampledRate, 1)
 	}
 }
 
@@ -101,6 +126,7 @@ func (w *shedWeights) passTo(info *event.Exchange, builder *event.Builder) {
 	}
 	if group.sampledRate > 0 {
 		info.SampledRate = max(info.SampledRate, 1) + group.sampledRate
+		w.missing[w.day] -= group.sampledRate
 	}
 	info.ShedEvents = group.events
 	delete(w.groups, key)

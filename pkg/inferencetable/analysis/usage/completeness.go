@@ -125,6 +125,7 @@ func describeDays(days []string) string {
 func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	if summaries, _ := ListCompleteness(ctx, querier, r.Filter); len(summaries) > 0 {
 		r.sumCompleteness(summaries)
+		r.addMissingRequests(summaries)
 		if hasRowsWithoutSummary(ctx, querier, r.Filter, summaries) {
 			r.doubts.uncounted = "the table has no count of the events of a day with requests"
 		}

@@ -29,7 +29,7 @@ type hopFindings struct {
 	choices []HopChoice
 	// leftOut counts the requests that the filter's exclusions have left out.
 	leftOut table.Group
-	// caveats is the result of [Report.TotalCaveats].
+	// caveats are among the [Report.TotalCaveats].
 	caveats []string
 }
 
@@ -126,14 +126,9 @@ func (r *Report) HopChoices() []HopChoice {
 	return r.hops.choices
 }
 
-// TotalCaveats returns the warnings that must stand beside the total.
-func (r *Report) TotalCaveats() []string {
-	return r.hops.caveats
-}
-
-// hopWarnings returns those of [Report.Warnings] that say whether the rows can be added up.
+// hopWarnings returns those of [Report.Warnings] that say whether the rows add up to all requests.
 func (r *Report) hopWarnings() []string {
-	warnings := slices.Clone(r.hops.caveats)
+	warnings := slices.Clone(r.TotalCaveats())
 	if r.MixesHops() {
 		warnings = append(warnings, "Each hop is shown apart, without a total, because several hops have logged some "+
 			"requests. "+r.describeHops()+" For a total, choose the hop that is billed.")

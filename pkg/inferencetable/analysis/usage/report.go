@@ -74,7 +74,8 @@ type Report struct {
 	// CompleteUntil is the time up to which Trino saw all rows. It is zero if another engine answered the query.
 	CompleteUntil time.Time
 
-	doubts lossDoubts
+	doubts  lossDoubts
+	missing []missingRequests
 	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
 	scores        []string
 	omittedScores map[string]bool

@@ -44,6 +44,8 @@ type Totals struct {
 	Duration, FirstToken table.Histogram
 	// Scores maps the name of each numeric score to its sum, in units of [table.ScoreScale].
 	Scores map[string]table.Sum
+	// lacksRequests is true for a report's total if shed requests are missing from it.
+	lacksRequests bool
 }
 
 // The measures of a report's aggregation, in the order in which newTotals reads them.
@@ -84,8 +86,12 @@ func newTotals(group table.Group, failed, cancelled string, scores []string, pri
 	return t
 }
 
-// IsEstimate reports whether the totals are extrapolated from sampling weights, after sampling or shedding.
+// IsEstimate reports whether the totals are inexact, after sampling or shedding.
 func (t Totals) IsEstimate() bool {
+	return t.isWeighted() || t.lacksRequests
+}
+
+func (t Totals) isWeighted() bool {
 	return t.Requests != int64(t.Logged)-t.EmptyBodies
 }
 

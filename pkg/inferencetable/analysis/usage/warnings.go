@@ -43,7 +43,7 @@ func (r *Report) Warnings() []string {
 			"of all teams, that the weights of logged requests already count, unless those requests were erased."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests+r.Total.EmptyBodies), noun,
 			strutil.Count(c.Shed, "event"))
-	case r.Total.IsEstimate():
+	case r.Total.isWeighted():
 		// Mention both sampling and load shedding. A row's weight does not show its cause, and recently shed events are not
 		// yet counted in Completeness.Shed.
 		warn("Totals are estimates: %s of about %s %ss were logged, because of sampling or shedding."+keyCaveat,
@@ -54,8 +54,8 @@ func (r *Report) Warnings() []string {
 			"Only a price per request is charged for those.", strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutTokens - r.Total.unanswered; count > 0 {
-		warn("Tokens and their cost are unknown for %s without final counts. A stream has them only at its end, and only "+
-			"if the client sets stream_options.include_usage, or vLLM runs with --enable-force-include-usage.",
+		warn("Tokens and their cost are unknown for %s without final counts, such as timeouts, cancelled streams, and "+
+			"streams without stream_options.include_usage. With --enable-force-include-usage, vLLM counts in every stream.",
 			strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutPrice; count > 0 && r.Prices != nil {

@@ -89,6 +89,7 @@ func chooseSummaries(summaries []completeness.Summary) []completeness.Summary {
 func addUnflushedFindings(chosen *completeness.Summary, other completeness.Summary) {
 	chosen.Conflicts = max(chosen.Conflicts, other.Conflicts)
 	chosen.RequestsWhileOff = max(chosen.RequestsWhileOff, other.RequestsWhileOff)
+	chosen.MissingRequests = max(chosen.MissingRequests, other.MissingRequests)
 	chosen.Unnumbered = chosen.Unnumbered || other.Unnumbered
 	chosen.Unsplit = chosen.Unsplit || other.Unsplit
 	for reason, count := range other.Losses {

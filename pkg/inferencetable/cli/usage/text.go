@@ -59,7 +59,8 @@ func writeText(out io.Writer, report *usage.Report) error {
 		}
 		printLine(labels, formatTotals(row.Totals, columns, costWidth))
 	}
-	if (len(report.Rows) > 1 && report.HasTotal()) || len(report.Filter.Exclusions) > 0 {
+	differsFromRow := len(report.Rows) > 1 || report.Total.IsEstimate() != report.Rows[0].IsEstimate()
+	if (differsFromRow && report.HasTotal()) || len(report.Filter.Exclusions) > 0 {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
 		printLine(labels, formatTotals(report.Total, columns, costWidth))

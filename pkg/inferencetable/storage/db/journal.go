@@ -17,8 +17,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// journalVersion is the format version of the journal objects that this release writes, and the only one it reads.
-const journalVersion = 1
+// The format versions of journal objects. Only a flushRecord that counts missing requests has the second, so that the
+// servers of 0.5 keep working while the others are upgraded.
+const (
+	journalVersion         = 1
+	missingRequestsVersion = 2
+)
 
 // journalHeader is part of the first JSON object in every journal object. All releases must keep it there, so that
 // each release can tell another format from corruption.
@@ -39,8 +43,8 @@ func (e *formatError) Error() string {
 	if e.version < journalVersion {
 		remedy = "the older build that wrote it must flush this table"
 	}
-	return fmt.Sprintf("%s/%s has format version %d, but this build reads only version %d: %s",
-		objstore.JournalName, e.name, e.version, journalVersion, remedy)
+	return fmt.Sprintf("%s/%s has format version %d, but this build reads only versions %d to %d: %s",
+		objstore.JournalName, e.name, e.version, journalVersion, missingRequestsVersion, remedy)
 }
 
 func (*formatError) Unwrap() error {
@@ -63,7 +67,7 @@ func (j *journal) Get(ctx context.Context, name string) ([]byte, error) {
 	// An object without a header is corrupt, which the caller reports. In a JSON array, the first element has the header.
 	header := currentHeader
 	_ = json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(content, []byte("[")))).Decode(&header)
-	if header.FormatVersion != journalVersion {
+	if header.FormatVersion < journalVersion || header.FormatVersion > missingRequestsVersion {
 		unreadable := &formatError{name: name, version: header.FormatVersion}
 		j.unreadable.Store(unreadable)
 		return nil, unreadable

@@ -59,8 +59,12 @@ type flushRecord struct {
 
 func (r flushRecord) encode() []byte {
 	var content bytes.Buffer
+	header := currentHeader
+	if r.WithoutRows.HasMissingRequests() {
+		header.FormatVersion = missingRequestsVersion
+	}
 	// Errors are ignored, because encoding these types into a buffer cannot fail.
-	_ = json.NewEncoder(&content).Encode(currentHeader)
+	_ = json.NewEncoder(&content).Encode(header)
 	writer := gzip.NewWriter(&content)
 	_ = gob.NewEncoder(writer).Encode(r)
 	_ = writer.Close()

@@ -101,6 +101,9 @@ type Summary struct {
 	// Shed counts the missing events that an overloaded sidecar dropped on purpose, and for which it raised the
 	// sampling weight of a stored exchange. A shed event whose weight no exchange has carried is only in Missing.
 	Shed uint64 `json:"shed,omitempty"`
+	// MissingRequests counts the shed requests that no sampling weight includes, by the sidecars' latest reports. Their
+	// events are in Missing or InFlight.
+	MissingRequests uint64 `json:"missing_requests,omitempty"`
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
 	MissingAtStart uint64 `json:"missing_at_start"`
@@ -170,6 +173,7 @@ func (s *Summary) Merge(other Summary) {
 	s.Missing = SaturatingAdd(s.Missing, other.Missing)
 	s.InFlight = SaturatingAdd(s.InFlight, other.InFlight)
 	s.Shed = SaturatingAdd(s.Shed, other.Shed)
+	s.MissingRequests = SaturatingAdd(s.MissingRequests, other.MissingRequests)
 	s.MissingAtStart = SaturatingAdd(s.MissingAtStart, other.MissingAtStart)
 	s.RequestsWhileOff = SaturatingAdd(s.RequestsWhileOff, other.RequestsWhileOff)
 	s.SilentAgents += other.SilentAgents

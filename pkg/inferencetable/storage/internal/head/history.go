@@ -49,6 +49,9 @@ type senderDay struct {
 	// RequestsWhileOff counts the requests that the agent has served while logging was off, as of this day's reports. The
 	// count includes the agent's earlier days, so a lost, repeated or reordered report changes no total.
 	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
+	// MissingRequests is that of the day's latest report, whose sequence number is ReportSequence.
+	MissingRequests [2]uint64 `json:"missing_requests,omitzero"`
+	ReportSequence  uint64    `json:"report_sequence,omitempty"`
 	// Losses counts the events that arrived without their body.
 	Losses completeness.Losses `json:"losses,omitempty"`
 }
@@ -77,6 +80,8 @@ func (h *senderHistory) add(r *receipt) {
 	day.RequestsWhileOff = max(day.RequestsWhileOff, r.requestsWhileOff)
 	if !r.isReport() {
 		day.LastExchange = max(day.LastExchange, r.sentAt)
+	} else if r.sequence > day.ReportSequence {
+		day.MissingRequests, day.ReportSequence = r.missingRequests, r.sequence
 	}
 	if r.status == statusConflict {
 		day.Conflicts++

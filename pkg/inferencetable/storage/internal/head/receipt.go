@@ -43,6 +43,13 @@ const (
 	statusCorrupt arrivalStatus = 3
 )
 
+// The flags of a stored receipt.
+const (
+	flagUnsplit = 1 << iota
+	// flagMissingRequests announces that field, which format version 3 has added.
+	flagMissingRequests
+)
+
 // receipt records the arrival of one event. A receipt contains no personal data.
 type receipt struct {
 	kind   eventKind
@@ -64,6 +71,8 @@ type receipt struct {
 	// shedEvents counts the events that the agent dropped under overload, and requestsWhileOff its unlogged requests.
 	shedEvents       uint64
 	requestsWhileOff uint64
+	// missingRequests is [table.Event.MissingRequests].
+	missingRequests [2]uint64
 }
 
 func newReceipt(tenant table.Digest, event *table.Event) *receipt {
@@ -79,6 +88,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		bodyLoss:         completeness.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
 		shedEvents:       event.ShedEvents,
 		requestsWhileOff: event.RequestsWhileOff,
+		missingRequests:  event.MissingRequests,
 	}
 	switch {
 	case event.Kind == table.KindRequest:
@@ -102,6 +112,10 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 
 func (r *receipt) isReport() bool {
 	return r.kind == kindReport || r.kind == kindFinalReport
+}
+
+func (r *receipt) hasMissingRequests() bool {
+	return r.missingRequests != [2]uint64{}
 }
 
 // ownsSequence reports whether the sequence number identifies the event. Other events are deduplicated by their IDs.
@@ -135,7 +149,11 @@ func (r *receipt) identity() eventIdentity {
 }
 
 func appendReceipt(buf []byte, r *receipt) []byte {
-	buf = append(buf, byte(r.kind), byte(r.status), boolByte(r.isUnsplit))
+	buf = append(buf, byte(r.kind), byte(r.status), boolByte(r.isUnsplit)*flagUnsplit)
+	if r.hasMissingRequests() {
+		buf[len(buf)-1] |= flagMissingRequests
+		buf = binary.AppendUvarint(binary.AppendUvarint(buf, r.missingRequests[0]), r.missingRequests[1])
+	}
 	buf = appendString(buf, string(r.bodyLoss))
 	buf = binary.AppendUvarint(buf, r.shedEvents)
 	buf = binary.AppendUvarint(buf, r.requestsWhileOff)
@@ -152,7 +170,11 @@ func (d *decoder) receipt() *receipt {
 	r := new(receipt)
 	r.kind = eventKind(d.byte())
 	r.status = arrivalStatus(d.byte())
-	r.isUnsplit = d.byte() != 0
+	flags := d.byte()
+	r.isUnsplit = flags&flagUnsplit != 0
+	if flags&flagMissingRequests != 0 {
+		r.missingRequests = [2]uint64{d.uint(), d.uint()}
+	}
 	r.bodyLoss = completeness.LossReason(strings.Clone(d.string()))
 	r.shedEvents = d.uint()
 	r.requestsWhileOff = d.uint()

@@ -59,6 +59,12 @@ func (r Receipts) decode() (receipts []*receipt, tombstones timeChanges, err err
 	return receipts, tombstones, d.err
 }
 
+// HasMissingRequests reports whether a receipt has the field that format version 3 has added.
+func (r Receipts) HasMissingRequests() bool {
+	receipts, _, _ := r.decode() // This package has encoded them.
+	return slices.ContainsFunc(receipts, (*receipt).hasMissingRequests)
+}
+
 // Receipts returns the receipts of some rows. It reports a corrupt record as [RowSet.Read] does.
 func (r *RowSet) Receipts(rows rowset.Selection) (Receipts, error) {
 	var receipts Receipts

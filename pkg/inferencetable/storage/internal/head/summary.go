@@ -177,6 +177,7 @@ func (v *summaries) addSender(s *sender) {
 	if s.IsUnnumbered {
 		return
 	}
+	v.addMissingRequests(s)
 
 	// counted is the highest sequence number up to which gaps have been counted.
 	counted := v.addStart(s)
@@ -188,6 +189,22 @@ func (v *summaries) addSender(s *sender) {
 		}
 	}
 	v.addTail(s)
+}
+
+// addMissingRequests adds to each day what the sender's latest report on that day says, which may be from the next day.
+func (v *summaries) addMissingRequests(s *sender) {
+	byDate := make(map[time.Time]uint64)
+	for _, day := range s.Days {
+		if date := startOfDay(day.First.Time()); day.ReportSequence > 0 {
+			byDate[date], byDate[date.Add(-oneDay)] = day.MissingRequests[0], day.MissingRequests[1]
+		}
+	}
+	for date, count := range byDate {
+		if count > 0 {
+			summary := v.at(s, date)
+			summary.MissingRequests = completeness.SaturatingAdd(summary.MissingRequests, count)
+		}
+	}
 }
 
 // addStart counts the sequence numbers below the lowest one that has arrived from an agent, and returns the count.
