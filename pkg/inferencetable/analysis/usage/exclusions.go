@@ -59,8 +59,14 @@ func (r *reportBuilder) checkExclusions(ctx context.Context, querier table.Queri
 	}
 	for _, hops := range groupByCounterparts(mix, leftOut, kept) {
 		// Count the rows that were left out, and not their weights, so that a sampling error causes no warning.
+		gone, stays := hops.leftOut.Total(), hops.kept.Total()
+		isExact := estimateMark(gone) == "" && estimateMark(stays) == ""
+		lacksRequests := int64(gone.Exchanges) > stays.Weight
 		switch {
-		case int64(hops.leftOut.Total().Exchanges) <= hops.kept.Total().Weight:
+		case !lacksRequests && isExact && gone.Sums[0].Total > stays.Sums[0].Total:
+			warn("The total may be too low, because more tokens are left out at %s than stay at %s.",
+				describeTraffic(hops.leftOut), describeTraffic(hops.kept))
+		case !lacksRequests:
 		case len(hops.kept) == 0, slices.Equal(hops.leftOut.Origins(), hops.kept.Origins()):
 			warn("The total may be too low, because no other hop has the requests that are left out at %s.",
 				describeTraffic(hops.leftOut))
