@@ -21,10 +21,7 @@ const statusClientClosedRequest = 499
 // ChooseModel returns the model of an exchange: the one that its request's body names, or else its path, or else the
 // one that answered.
 func ChooseModel(requested, path, answered string) string {
-	if requested != "" {
-		return requested
-	}
-	return cmp.Or(ForPath(path).RequestMetadata(Body{}).RequestModel, answered)
+	return cmp.Or(requested, ForPath(path).RequestMetadata(Body{}).RequestModel, answered)
 }
 
 // Call is an exchange as a bill sees it. The sidecar fills it for a usage event and the table for a row, so the two

@@ -30,17 +30,11 @@ type Claim struct {
 	Field, Value string
 }
 
-// StandsFor returns the attribute whose rules apply to the named one: userid for sidenotebodyuser, sessionid for
-// sidenotebodysession, and otherwise the attribute itself.
+var standsFor = map[string]string{cloudevent.BodyUserID: cloudevent.UserID, cloudevent.BodySessionID: cloudevent.SessionID}
+
+// StandsFor returns the attribute whose rules apply to the named one. For most, that is the attribute itself.
 func StandsFor(attribute string) string {
-	switch attribute {
-	case cloudevent.BodyUserID:
-		return cloudevent.UserID
-	case cloudevent.BodySessionID:
-		return cloudevent.SessionID
-	default:
-		return attribute
-	}
+	return cmp.Or(standsFor[attribute], attribute)
 }
 
 func newClaim(field, value string) Claim {

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cloudevents/sdk-go/v2/types"
 
@@ -36,7 +37,8 @@ func (x *Exchange) usageAttributes() *usageAttributes {
 func (u *usageAttributes) addRequest(c *content) {
 	u.request, u.user = appendPayloadAttributes(nil, c.decoded), c.claims.User
 	decoder := c.decoder // A reference to c would keep its body.
-	u.call.RequestDecoder, u.call.IsForm = func() payload.Decoder { return decoder }, c.isForm
+	u.call.RequestDecoder = func() payload.Decoder { return decoder }
+	u.call.Model, u.call.IsForm = c.decoded.RequestModel, c.isForm
 }
 
 func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *content, isFailure bool) {
@@ -51,31 +53,16 @@ func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *conten
 		u.omitted = []string{cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens}
 	}
 
-	// The table has the same attributes for its row.
-	call, value := &u.call, func(name string) string { return findAttribute(u.response, name) }
+	call, decoded := &u.call, &c.decoded
 	call.Status, call.HasFailed, call.IsUnsplit = int64(response.Status), isFailure, c.unsplitReason != ""
-	call.ResponseModel, call.ResponseID = value(cloudevent.GenAIResponseModel), c.decoded.ResponseID
-	call.FinishReasons, call.ErrorType = value(cloudevent.GenAIFinishReasons), value(cloudevent.GenAIErrorType)
-	call.InputTokens = parseCount(value(cloudevent.GenAIInputTokens))
-	call.OutputTokens = parseCount(value(cloudevent.GenAIOutputTokens))
-	call.HasOutput = value(cloudevent.GenAIFirstTokenMS) != ""
+	call.ResponseModel, call.ResponseID, call.ErrorType = decoded.ResponseModel, decoded.ResponseID, decoded.ErrorType
+	call.InputTokens, call.OutputTokens = decoded.Usage.InputTokens, decoded.Usage.OutputTokens
+	call.FinishReasons, call.HasOutput = strings.Join(decoded.FinishReasons, ","), !response.FirstTokenAt.IsZero()
 	body := payload.Body{ContentType: c.contentType, Data: c.data}
 	if c.data == nil {
 		body.Data = c.partialData
 	}
 	call.ReadResponse(body)
-}
-
-func findAttribute(attributes []Attribute, name string) string {
-	if i := slices.IndexFunc(attributes, func(a Attribute) bool { return a.Name == name }); i >= 0 {
-		return attributes[i].Value
-	}
-	return ""
-}
-
-func parseCount(attribute string) int64 {
-	count, _ := strconv.ParseInt(cmp.Or(attribute, "0"), 10, 64) // This package has formatted it.
-	return count
 }
 
 // IsUsage reports whether an event was built by [Builder.Usage].
@@ -104,7 +91,7 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 		specific = setAttribute(specific, attribute.Name, attribute.Value)
 	}
 	call := &u.call
-	call.Model = payload.ChooseModel(findAttribute(u.request, cloudevent.GenAIRequestModel), call.Path, call.ResponseModel)
+	call.Model = payload.ChooseModel(call.Model, call.Path, call.ResponseModel)
 	specific = appendAttribute(specific, cloudevent.Tokens, call.Tokens())
 	if call.IsAuxiliary() {
 		specific = appendAttribute(specific, cloudevent.Auxiliary, "true")
@@ -134,7 +121,10 @@ func (b *Builder) UsageBytes(x *Exchange) int64 {
 
 // usageData builds the data of a usage event from its attributes alone, so whatever restricts them restricts it too.
 func (b *Builder) usageData(e *Event) []byte {
-	count := func(name string) int64 { return parseCount(extension(e, name)) }
+	count := func(name string) int64 {
+		value, _ := strconv.ParseInt(cmp.Or(extension(e, name), "0"), 10, 64) // This package has formatted it.
+		return value
+	}
 	requested, answered := extension(e, cloudevent.GenAIRequestModel), extension(e, cloudevent.GenAIResponseModel)
 	usage := cloudevent.Usage{
 		Model:            cmp.Or(payload.ChooseModel(requested, e.Subject(), answered), e.Source()),

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -25,29 +26,20 @@ type shedWeights struct {
 	mu     sync.Mutex
 	day    time.Time
 	groups map[uint64]*shedGroup
-	// missing sums the weights that no exchange has taken, for day and for the day before.
-	missing map[time.Time]int
+	// missing sums the weights that no exchange has taken, by UTC date, for day and for the day before.
+	missing map[string]int
 }
 
 // MissingRequests returns how many shed requests no logged exchange represents so far, by UTC date. It covers the day
-// of the latest exchange and the day before, and omits zeros. A count falls when an exchange takes over a weight.
+// of the latest exchange and the day before. A count falls when an exchange takes over a weight.
 func (r *Recorder) MissingRequests() map[string]int {
-	w := &r.shedWeights
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	byDate := map[string]int{}
-	for day, count := range w.missing {
-		if count > 0 {
-			byDate[day.Format(time.DateOnly)] = count
-		}
-	}
-	return byDate
+	r.shedWeights.mu.Lock()
+	defer r.shedWeights.mu.Unlock()
+	return maps.Clone(r.shedWeights.missing)
 }
 
-const oneDay = 24 * time.Hour
-
-func receivedOn(info *event.Exchange) time.Time {
-	return info.ReceivedAt.UTC().Truncate(oneDay)
+func utcDate(t time.Time) string {
+	return t.UTC().Format(time.DateOnly)
 }
 
 // shedGroup has two weights, because failures bypass sampling. With a sampling rate of 10, suppose that 29 exchanges
@@ -64,10 +56,11 @@ type shedGroup struct {
 
 // isTodayLocked reports whether an exchange belongs to the day of the groups. One of a later day starts that day.
 func (w *shedWeights) isTodayLocked(info *event.Exchange) bool {
-	day := receivedOn(info)
+	day := info.ReceivedAt.Truncate(24 * time.Hour)
 	if day.After(w.day) {
 		w.day, w.groups = day, map[uint64]*shedGroup{}
-		w.missing = map[time.Time]int{day.Add(-oneDay): w.missing[day.Add(-oneDay)]}
+		yesterday := utcDate(day.Add(-time.Hour))
+		w.missing = map[string]int{yesterday: w.missing[yesterday]}
 	}
 	return day.Equal(w.day)
 }
@@ -97,7 +90,7 @@ func (w *shedWeights) addExchange(info *event.Exchange, builder *event.Builder) 
 	group.exchanges++
 	if info.IsSelected() {
 		group.sampledRate += max(info.SampledRate, 1)
-		w.missing[receivedOn(info)] += max(info.SampledRate, 1)
+		w.missing[utcDate(info.ReceivedAt)] += max(info.SampledRate, 1)
 	}
 }
 
@@ -126,7 +119,7 @@ func (w *shedWeights) passTo(info *event.Exchange, builder *event.Builder) {
 	}
 	if group.sampledRate > 0 {
 		info.SampledRate = max(info.SampledRate, 1) + group.sampledRate
-		w.missing[w.day] -= group.sampledRate
+		w.missing[utcDate(w.day)] -= group.sampledRate
 	}
 	info.ShedEvents = group.events
 	delete(w.groups, key)

@@ -114,7 +114,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
 	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
-	if err := report.WriteCSVWithWarnings(w); err != nil {
+	if err := report.WriteCSV(w, report.Warnings()...); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
 	return nil
