@@ -1232,7 +1232,8 @@ spec:
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
                           (request/response pairs), or of their bodies. Failures bypass
-                          sampling. Default: every exchange is logged.'
+                          sampling, except streams that clients stop. Default: every
+                          exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request
@@ -3949,7 +3950,8 @@ spec:
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
                           (request/response pairs), or of their bodies. Failures bypass
-                          sampling. Default: every exchange is logged.'
+                          sampling, except streams that clients stop. Default: every
+                          exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request
@@ -6334,7 +6336,8 @@ spec:
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
                           (request/response pairs), or of their bodies. Failures bypass
-                          sampling. Default: every exchange is logged.'
+                          sampling, except streams that clients stop. Default: every
+                          exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request

@@ -17,16 +17,36 @@ import (
 const tokenCounterTest = `package main
 
 import (
+	"expvar"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 )
 
+func sendData(header http.Header, tenant, keys string) {
+	data := "{\"inputTokens\":3,\"outputTokens\":4," + keys + "\"metadata\":{\"tenant\":\"" + tenant + "\"}}"
+	count(httptest.NewRecorder(), &http.Request{Header: header, Body: io.NopCloser(strings.NewReader(data))})
+}
+
+// send sends an event of an older sidecar.
 func send(id, tenant string) {
-	count(nil, &http.Request{Header: http.Header{
-		"Ce-Id": {id}, "Ce-Tenant": {tenant},
-		"Ce-Genaiinputtokens": {"3"}, "Ce-Genaioutputtokens": {"4"},
-	}})
+	sendData(http.Header{"Ce-Id": {id}}, tenant, "")
+}
+
+func TestDoubtfulRequestsAreApart(t *testing.T) {
+	for _, value := range []string{"final", "partial", "unknown"} {
+		sendData(http.Header{"Ce-Id": {value}, "Ce-Tenant": {"??"}}, "Müller", "\"tokens\":\""+value+"\",")
+	}
+	sendData(http.Header{"Ce-Id": {"count"}}, "Müller", "\"auxiliary\":true,")
+	sendData(http.Header{"Ce-Id": {"new"}, "Ce-Sidenoteunconfirmed": {"true"}}, "psn_1", "")
+	for want, got := range map[string]expvar.Var{"21": tokens.Get("Müller"), "2": notFinal.Get("Müller"), "1": unconfirmed} {
+		if got.String() != want || tokens.Get("psn_1") != nil {
+			t.Errorf("got %s, want %s, and the tokens %s", got, want, tokens)
+		}
+	}
 }
 
 func TestCount(t *testing.T) {

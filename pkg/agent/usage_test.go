@@ -43,7 +43,7 @@ func checkChatUsage(t *testing.T, sink *agenttest.Sink, user, metadata string) {
 		t.Fatalf("got %d usage events, want 1", len(events))
 	}
 	want := `{"model":"chat","outcome":"success","inputTokens":7,"cachedTokens":0,"cacheWriteTokens":0,` +
-		`"outputTokens":2,"reasoningTokens":0,"metadata":{` + metadata + `}}`
+		`"outputTokens":2,"reasoningTokens":0,"tokens":"final","metadata":{` + metadata + `}}`
 	if got := string(events[0].Data()); got != want || events[0].DataContentType() != contentTypeJSON {
 		t.Errorf("got the data\n%s\nwant\n%s", got, want)
 	}

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -79,7 +80,7 @@ func TestGuideServerTable(t *testing.T) {
 	}
 }
 
-// TestGuideTokenSubscriber runs the guide's subscriber, and sends it the attributes of every response in the test data.
+// TestGuideTokenSubscriber runs the guide's subscriber, and sends it the usage of every response in the test data.
 func TestGuideTokenSubscriber(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds a program, which the race detector does not see")
@@ -100,17 +101,17 @@ func TestGuideTokenSubscriber(t *testing.T) {
 		teams[0], teams[1] = teams[1], teams[0]
 		want[team] += metadata.Usage.InputTokens + metadata.Usage.OutputTokens
 
-		header := http.Header{"Ce-Id": {position}, "Ce-Tenant": {team}}
-		for name, value := range metadata.Attributes() {
-			header.Set("Ce-"+name, value)
-		}
+		data, _ := json.Marshal(cloudevent.Usage{
+			InputTokens: metadata.Usage.InputTokens, OutputTokens: metadata.Usage.OutputTokens,
+			Metadata: map[string]string{"tenant": team},
+		})
 		for range 2 { // A Broker may deliver an event twice.
-			sendRequest(t, http.MethodPost, subscriberURL, header)
+			sendRequest(t, http.MethodPost, subscriberURL, http.Header{"Ce-Id": {position}}, string(data))
 		}
 	}
 
 	var vars struct{ Tokens map[string]int64 }
-	body := sendRequest(t, http.MethodGet, subscriberURL+"/debug/vars", nil)
+	body := sendRequest(t, http.MethodGet, subscriberURL+"/debug/vars", nil, "")
 	if err := json.Unmarshal([]byte(body), &vars); err != nil {
 		t.Fatal(err)
 	}
@@ -154,10 +155,10 @@ func startSubscriber(t *testing.T, program string) string {
 	return placeholder.URL
 }
 
-// sendRequest sends a request without a body, and returns the body of the response, which must have status 200.
-func sendRequest(t *testing.T, method, url string, header http.Header) string {
+// sendRequest returns the body of the response, which must have status 200.
+func sendRequest(t *testing.T, method, url string, header http.Header, body string) string {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ spec:
     The outcome and token counts of an exchange, if the logger sets usageEvents. Attributes:
     inferenceservicename, namespace, component, revision, agentinstance, sidenotesequence, subject,
     correlationid. Optional: statuscode, genairequestmodel, genaiinputtokens, genaioutputtokens,
-    sidenoteunconfirmed, team.
+    sidenotetokens, sidenoteauxiliary, sidenoteunconfirmed, team.
   attributes:
   - {name: type, required: true, value: io.kubeflow.serving.inference.usage}
   - {name: specversion, required: true}
@@ -130,6 +130,8 @@ spec:
   - {name: genairequestmodel, required: false}
   - {name: genaiinputtokens, required: false}
   - {name: genaioutputtokens, required: false}
+  - {name: sidenotetokens, required: false}
+  - {name: sidenoteauxiliary, required: false}
   - {name: sidenoteunconfirmed, required: false}
   - {name: team, required: false}
 ---

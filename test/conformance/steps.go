@@ -73,6 +73,7 @@ var Steps = []Step{
 	{Row: "derivedfrom", Check: checkDerivedFrom},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
 	{Row: "userid", Check: checkUserID},
+	{Row: "sidenotebodyuser, sidenotebodysession", Settings: []string{"fields: {userid: payer}"}, Check: checkBodyUser},
 	{Row: "bodyattributes", Settings: []string{"fields: {feature: metadata.feature}"}, Check: checkBodyAttributes},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
@@ -82,6 +83,7 @@ var Steps = []Step{
 	{Row: "agentinstance", Check: checkInstanceAndSequence},
 	{Row: "agentsequence", Check: checkInstanceAndSequence},
 	{Row: "sidenotesequence, sidenoteunconfirmed", Settings: []string{"usageEvents: true"}, Check: checkUsageSequence},
+	{Row: "sidenotetokens, sidenoteauxiliary", Settings: []string{"usageEvents: true"}, Check: checkAuxiliary},
 
 	{Row: contentModesSection, BinaryMode: true, Check: checkContentModes},
 }
@@ -474,6 +476,11 @@ func checkUserID(f *Fixture) {
 	f.Expect(f.Call(oversized)["request"], map[string]string{"userid": "u-1", "bodyattributes": "userid=user"})
 }
 
+func checkBodyUser(f *Fixture) {
+	oversized := echoExchange(chatPath, `{"prompt":"`+strings.Repeat(" ", oversizedBytes)+`","user":"u-1"}`)
+	f.Expect(f.Call(oversized)["request"], map[string]string{"userid": "", "sidenotebodyuser": "u-1"})
+}
+
 func checkSampledRate(f *Fixture) {
 	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1", "shedevents": "", "unpaired": ""})
 }
@@ -484,7 +491,7 @@ func checkUsageEvent(f *Fixture) {
 		"correlationid": events["request"].Attribute("correlationid"), "team": Metadata["team"], "httpmethod": "POST",
 		"genairequestmodel": "m-1", "statuscode": "200", "genaiinputtokens": "40", "omitted": "", "emptybody": "",
 		"data": `{"model":"m-1","outcome":"success","inputTokens":40,"cachedTokens":20,"cacheWriteTokens":0,` +
-			`"outputTokens":3,"reasoningTokens":1,"metadata":{"region":"東京 50%","team":"ai-platform"}}`,
+			`"outputTokens":3,"reasoningTokens":1,"tokens":"final","metadata":{"region":"東京 50%","team":"ai-platform"}}`,
 	})
 }
 
@@ -494,6 +501,11 @@ func checkUsageSequence(f *Fixture) {
 		"agentinstance": events["request"].Attribute("agentinstance"), "agentsequence": "",
 		"sidenotesequence": "000000000001", "sidenoteunconfirmed": "",
 	})
+}
+
+func checkAuxiliary(f *Fixture) {
+	events := f.callAndAwait(echoExchange("/gateway/tokenize", `{"usage":{"prompt_tokens":7}}`), 3)
+	f.Expect(events["usage"], map[string]string{"sidenotetokens": "final", "sidenoteauxiliary": "true"})
 }
 
 func checkUnpaired(f *Fixture) {

@@ -74,3 +74,31 @@ func TestUserOfAnUnloggedBodyIsMasked(t *testing.T) {
 		}
 	}
 }
+
+// A rule has the same effect on the ID of an omitted body whether it comes before the exchange, or while the event waits.
+func TestRulesApplyToTheUserBesideADefinedOne(t *testing.T) {
+	const defined, ada = "headers: {userid: X-User}\n", "ada@example.com"
+	for rule, want := range map[string][3]string{
+		"":                          {ada, "", ""},
+		userRule:                    {testKey.Pseudonym(ada), "userid", ""},
+		"redact: {values: [email]}": {"", "", "userid"},
+		"redact: {fields: [user]}":  {"", "", "userid"},
+		"deniedValues: ['@']":       {},
+		"payload: None":             {},
+	} {
+		for _, settings := range []string{defined, defined + rule} {
+			b := builderWithKey(t, settings, testKey)
+			x := exchangeWithHeaders(b, "/v1/chat/completions", nil)
+			x.Sampled, x.SamplesBodies = false, true
+			data := []byte(`{"model":"m","user":"` + ada + `"}`)
+			e, _ := b.Request(x, &event.Body{ContentType: "application/json", Data: data, Size: int64(len(data)), Complete: true})
+			if settings == defined {
+				e = builderWithKey(t, defined+rule, testKey).Restrict(e, x.Origin()).Event
+			}
+			got := maps.Collect(event.Attributes(e))
+			if [3]string{got["sidenotebodyuser"], got[listed], got["sidenoteredacted"]} != want || got["userid"] != "" {
+				t.Errorf("%q, built with %q: got %v, want %q", rule, settings, got, want)
+			}
+		}
+	}
+}

@@ -105,7 +105,7 @@ type EventSpec struct {
 	// +kubebuilder:validation:Enum=frames;merged
 	Streams agentconfig.Streams `json:"streams,omitempty"`
 	// Sampling logs only a percentage of the exchanges (request/response pairs), or of
-	// their bodies. Failures bypass sampling. Default: every exchange is logged.
+	// their bodies. Failures bypass sampling, except streams that clients stop. Default: every exchange is logged.
 	// +optional
 	Sampling *Sampling `json:"sampling,omitempty"`
 	// UsageEvents adds one event of the type usage for each exchange, for billing. It has

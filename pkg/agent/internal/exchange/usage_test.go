@@ -196,6 +196,11 @@ func TestShedWeightStaysInItsGroup(t *testing.T) {
 			if got, want := fmt.Sprint(append(got, play("c", 0))), "[/ 2/2 4/6 / 2/2 /]"; got != want {
 				t.Errorf("%q: got the weights %s, want %s", settings, got, want)
 			}
+			play("e", 1)
+			if got, want := fmt.Sprint(p.MissingRequests()), "map[2000-01-01:1 2000-01-02:1]"; got != want {
+				t.Errorf("%q: got the missing requests %s, want %s", settings, got, want)
+			}
+			play("e", 0)
 			if settings != "" {
 				return
 			}
@@ -209,6 +214,9 @@ func TestShedWeightStaysInItsGroup(t *testing.T) {
 			}
 			if weights["2/2"] != maxGroups || len(weights) != 2 {
 				t.Errorf("got the weights %v, want %d carried ones", weights, maxGroups)
+			}
+			if got := p.MissingRequests()["2000-01-02"]; got != tenants-maxGroups {
+				t.Errorf("got %d missing requests, want %d", got, tenants-maxGroups)
 			}
 		})
 	}

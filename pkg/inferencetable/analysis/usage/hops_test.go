@@ -147,6 +147,29 @@ func TestDoubtfulExclusionWarnsBesideTheTotal(t *testing.T) {
 	}
 }
 
+func TestHopWithMoreTokensIsNotLeftOutInSilence(t *testing.T) {
+	for _, test := range []struct {
+		without string
+		weight  int64
+		warns   bool
+	}{{"service=llama", 1, true}, {"service=gateway", 1, false}, {"service=llama", 2, false}} {
+		// The gateway rejects one request, and another reaches the model directly.
+		var rows rowset.Rows
+		for i, route := range []string{"llama a/gateway/", "llama a/gateway/ a/llama/", "llama a/llama/"} {
+			rows = addRequest(rows, 10*i, route)
+		}
+		for _, x := range rows[1:] {
+			x.InputTokens = new(int64(1000))
+		}
+		rows[0].SampledRate = &test.weight
+		caveats := mustReport(t, rows, usage.Query{Filter: without(t, test.without)}).TotalCaveats()
+		const want = "more tokens are left out at a/llama (2 requests, 2,000 tokens) than stay at a/gateway (2 requests, 1,000"
+		if got := strings.Join(caveats, " "); strings.Contains(got, want) != test.warns || (got != "") != test.warns {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
 func TestLeftOutRequestsStayWithinTheFilter(t *testing.T) {
 	rows := addRequest(addRequest(nil, 0, "llama a/gateway/ a/llama/"), 10, "qwen a/gateway/ a/qwen/")
 	filter := without(t, "service=gateway,model=llama,model=qwen").With("model", "qwen")

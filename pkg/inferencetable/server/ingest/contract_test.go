@@ -28,6 +28,8 @@ var ignoredAttributes = map[string]string{
 	cloudevent.GenAIOperation: "it follows from the path and the bodies",
 	cloudevent.UsageSequence:  "only usage events have it, which have no row",
 	cloudevent.Unconfirmed:    "only usage events have it, which have no row",
+	cloudevent.Tokens:         "only usage events have it, which have no row",
+	cloudevent.Auxiliary:      "only usage events have it, which have no row",
 	cloudevent.RecordedTime:   "it is a copy of time",
 }
 
@@ -85,6 +87,8 @@ func storedChanges(t *testing.T, name string) (changes []*table.Event) {
 		for _, event := range []*cloudevents.Event{
 			newEvent(table.EventKind(kind), 1, predictPath, "[1]", cloudevent.SessionID, "s"),
 			newKServeEvent(table.EventKind(kind), "1", "[1]", "{}"),
+			newEvent(table.EventKind(kind), 1, predictPath, "[1]",
+				cloudevent.BodyAttributes, "sidenotebodyuser=user&sidenotebodysession=session"),
 		} {
 			event.SetDataContentType("application/json")
 			unchanged := ingestWith(t, event, cloudevent.ID, event.ID())

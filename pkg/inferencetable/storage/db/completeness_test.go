@@ -309,14 +309,14 @@ func TestEveryJournalObjectHasAVersion(t *testing.T) {
 		name := objects[len(objects)-1].Name
 		original, err := journal.Get(t.Context(), name)
 		check(t, err)
-		newer := strings.Replace(string(original), `"format_version":1`, `"format_version":2`, 1)
+		newer := strings.Replace(string(original), `"format_version":1`, `"format_version":3`, 1)
 		check(t, journal.Put(t.Context(), name, []byte(newer)))
 
 		server := f.start(0)
 		_, countErr := server.Completeness(t.Context(), time.Time{})
 		appendErr := numberedExchange(2).appendTo(t.Context(), server)
 		for _, err := range []error{countErr, appendErr} {
-			if err == nil || !strings.Contains(err.Error(), name+" has format version 2") {
+			if err == nil || !strings.Contains(err.Error(), name+" has format version 3") {
 				t.Errorf("got %v, want an error that names %s and its version", err, name)
 			}
 		}

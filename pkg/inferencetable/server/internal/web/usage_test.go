@@ -388,7 +388,7 @@ func TestUsageCarriesItsMissingEventsAlong(t *testing.T) {
 	store.addUsage("risk", time.Hour).SampledRate = new(int64(10))
 	store.addUsage("sales", time.Hour)
 	c := newClient(t, store)
-	c.get("/usage/download.csv").assertContains(",until\n")
+	c.get("/usage/download.csv").assertContains(",until,warning\n", "Totals are estimates")
 	c.get("/usage").assertLacks("Show the missing events")
 	c.get("/usage?_compare=true").assertContains("<td>Requests</td>\n          <td>~10</td>\n          <td>1</td>")
 
