@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -78,6 +79,9 @@ func loadFixtures(t *testing.T) (fixtures []fixture) {
 				requests[m.Path] = m
 			} else if f.Request, f.Response = requests[m.Path], m; f.Request.Path == "" {
 				f.Request = message{Path: m.Path, Body: chatRequest}
+				if strings.HasPrefix(m.Path, grpcPath) {
+					f.Request.Body = "\n\x06resnet"
+				}
 			}
 			fixtures = append(fixtures, f)
 			return d.Expected
@@ -265,10 +269,16 @@ func TestUsageEventAgreesWithItsRow(t *testing.T) {
 				x, p := rows[i], plays[i]
 				count := func(column *int64) int64 { return *cmp.Or(column, new(int64)) }
 				lacksTokens := bill.Tokens == cloudevent.TokensPartial || bill.Tokens == cloudevent.TokensUnknown
+				rowLacksTokens := table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts())
+				// If neither the path nor an answer shows an LLM, only the request can, which this row lacks.
+				isPathOpen := payload.ForPath(x.Path).IsTentative()
+				if x.RequestOmitted != "" && isPathOpen && x.HasFailed() && x.ResponseModel == "" && !x.HasTokenCounts() {
+					rowLacksTokens = lacksTokens
+				}
 				got := fmt.Sprintln(bill.Model, bill.Auxiliary, lacksTokens,
 					bill.InputTokens, bill.CachedTokens, bill.CacheWriteTokens, bill.OutputTokens, bill.ReasoningTokens)
 				want := fmt.Sprintln(cmp.Or(x.Model, x.Source), x.InferenceStatus == table.InferenceAuxiliary,
-					table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()), count(x.InputTokens), count(x.CachedTokens),
+					rowLacksTokens, count(x.InputTokens), count(x.CachedTokens),
 					count(x.CacheWriteTokens), count(x.OutputTokens), count(x.ReasoningTokens))
 				if got != want || (p.isGRPC() && (bill.Model != "resnet" || bill.Tokens != "")) {
 					t.Errorf("%s, %s: the event has %q, and the row %q", p.name, p.ending, got, want)

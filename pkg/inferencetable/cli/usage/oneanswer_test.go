@@ -163,7 +163,9 @@ func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
 		}
 		got := cli.Run(t, "usage --time-zone UTC -o csv --until "+until+flags).Stdout
 		download := getBody(t, ui.URL+"/usage/download.csv?_by=model&since=all&until="+until+"&_without="+exclusion)
-		if "\uFEFF"+got != download || !strings.Contains(got, want) {
+		// The command prints this warning beside its CSV.
+		const loss = " Whether events were lost is unknown: KServe's logger does not number its events."
+		if "\uFEFF"+got != strings.ReplaceAll(download, loss, "") || !strings.Contains(got, want) {
 			t.Errorf("got\n%s\nand the download\n%s\nwant %q in both", got, download, want)
 		}
 	}
