@@ -65,3 +65,21 @@ func TestAmendmentWithoutMountCreatesNoRevision(t *testing.T) {
 	c.convergeUntilReady("iris")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 }
+
+func TestAmendmentNamesThePseudonymsThatNoLoggerHas(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.putNamespace(testNamespace, inProduction)
+	c.patchBinding(bindingName, rolloutOnNextChange)
+	c.putExample("pseudonyms.md", "pseudonyms")
+	c.patchBinding("pseudonyms", "spec: {logger: {redact: {pseudonyms: [user, session, customer]}}}")
+	c.assertConvergeUpdatesNothing()
+	// An earlier sidecar knows only the long names.
+	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms, []string{"user", "session", "customer", "userid", "sessionid"})
+	c.assertCondition("pseudonyms", v1beta1.LoggerValid, "False/Ignored", `"customer" is not an attribute`)
+	c.assertEqual("problems", len(c.bindingStatus("pseudonyms").Problems), 1)
+	c.assertCondition("pseudonyms", apis.ConditionReady, "True")
+
+	c.patchBinding(bindingName, "spec: {logger: {metadata: [{attribute: customer, header: X-Customer}]}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition("pseudonyms", v1beta1.LoggerValid, "True")
+}

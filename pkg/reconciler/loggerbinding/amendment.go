@@ -8,6 +8,7 @@ package loggerbinding
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -33,6 +34,7 @@ func (r *Reconciler) reconcileAmendment(
 	var statuses []bindingsv1beta1.SubjectStatus
 	selectedCount := 0
 	subjectProblems := make(v1beta1.Problems)
+	unusedPseudonyms, hasLogger := slices.Clone(b.Logger().Redact.Rules().Pseudonyms), false
 
 	err := r.visitServices(ctx, services, func(service *servingv1.Service, resolver binding.NamespaceResolver) error {
 		match, isSelected, err := r.matchAmended(ctx, b, service, resolver)
@@ -52,6 +54,9 @@ func (r *Reconciler) reconcileAmendment(
 			statuses = append(statuses, status)
 			subjectProblems.Merge(status.FullName()+": ", s.problems)
 		}
+		if settings := s.desiredAgent.ValidSettings(); settings != nil {
+			unusedPseudonyms, hasLogger = slices.DeleteFunc(unusedPseudonyms, settings.CanPseudonymize), true
+		}
 		return nil
 	})
 	if err != nil {
@@ -59,6 +64,11 @@ func (r *Reconciler) reconcileAmendment(
 	}
 
 	problems := validateAmendment(ctx, b)
+	if hasLogger {
+		for _, name := range unusedPseudonyms {
+			problems.Add(v1beta1.LoggerValid, string(loggerspec.Ignored), loggerspec.UnusedPseudonym(name))
+		}
+	}
 	selectionErr := checkSelection(selectedCount)
 	if selectionErr != nil {
 		problems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionErr)

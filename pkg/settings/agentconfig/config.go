@@ -203,6 +203,7 @@ func (c Config) SettingsFor(dynamic *Settings) Settings {
 	}
 
 	settings.ProbePath = c.ProbePath
+	settings.Redact = settings.Redact.resolveAliases() // An earlier sidecar's spool then has another digest.
 	settings.Service = cmp.Or(settings.Service, defaultEventSource)
 	settings.Payload = cmp.Or(settings.Payload, PayloadAll)
 	if settings.MaxPayloadBytes == 0 {

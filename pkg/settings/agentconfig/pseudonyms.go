@@ -27,10 +27,29 @@ const maxPseudonyms = 100
 // Pseudonymized returns the attributes that Pseudonyms replaces. The threads go with the session, because their IDs
 // repeat that of a session, or stand for it.
 func (r Redact) Pseudonymized() []string {
-	if slices.Contains(r.Pseudonyms, cloudevent.SessionID) {
+	if r = r.resolveAliases(); slices.Contains(r.Pseudonyms, cloudevent.SessionID) {
 		return union(r.Pseudonyms, []string{cloudevent.ThreadID, cloudevent.ParentThreadID})
 	}
 	return r.Pseudonyms
+}
+
+// pseudonymAliases maps a name in Pseudonyms to the attribute that it selects too.
+var pseudonymAliases = map[string]string{"user": cloudevent.UserID, "session": cloudevent.SessionID}
+
+// resolveAliases adds the attributes that aliases select, because earlier sidecars know no aliases.
+func (r Redact) resolveAliases() Redact {
+	for _, name := range r.Pseudonyms {
+		if attribute, isAlias := pseudonymAliases[name]; isAlias {
+			r.Pseudonyms = union(r.Pseudonyms, []string{attribute})
+		}
+	}
+	return r
+}
+
+// CanPseudonymize reports whether a name in Pseudonyms selects an attribute that requests can give these settings.
+func (s *Settings) CanPseudonymize(name string) bool {
+	_, isMapped := s.Source(name)
+	return isMapped || name == cloudevent.UserID || pseudonymAliases[name] != "" || metadata.BuiltInHeaders(name) != nil
 }
 
 // PseudonymsFor returns the restrictions that replace attributes by pseudonyms, and forbid nothing else.

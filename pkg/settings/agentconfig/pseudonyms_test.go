@@ -85,3 +85,10 @@ func TestInvalidPseudonyms(t *testing.T) {
 		}
 	}
 }
+
+func TestShortNameCoversTheAttribute(t *testing.T) {
+	short, long := agentconfig.PseudonymsFor([]string{"user"}), agentconfig.PseudonymsFor([]string{"userid"})
+	if !short.Covers(long) || long.Covers(short) {
+		t.Errorf("got %+v, want user to select userid and an attribute called user", short)
+	}
+}

@@ -39,7 +39,7 @@ func NewRestrictions(payload Payload, optOutHeader string, redact Redact) Restri
 		restrictions.OptOutHeaders = []string{optOutHeader}
 	}
 	if !redact.IsZero() {
-		restrictions.Redact = RedactSources{redact}
+		restrictions.Redact = RedactSources{redact.resolveAliases()}
 	}
 	return restrictions
 }

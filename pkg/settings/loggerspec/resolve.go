@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -170,15 +169,20 @@ func (r *resolver) resolveRestrictions() {
 // rules of others, which may name attributes that only some loggers have.
 func (r *resolver) checkPseudonyms() {
 	for _, name := range r.spec.Redact.Rules().Pseudonyms {
-		_, isMapped := r.settings.Source(name)
-		if !isMapped && name != cloudevent.UserID && metadata.BuiltInHeaders(name) == nil {
-			r.problems = append(r.problems, Problem{
-				Fields:  []string{r.fieldPath("redact.pseudonyms")},
-				Reason:  Ignored,
-				Message: fmt.Sprintf("redact.pseudonyms: %q is not an attribute from a request, so nothing is replaced", name),
-				Remedy:  "name userid, sessionid, or an attribute that metadata takes from a header, baggage or a field",
-			})
+		if !r.settings.CanPseudonymize(name) {
+			problem := UnusedPseudonym(name)
+			problem.Fields = []string{r.fieldPath("redact.pseudonyms")}
+			r.problems = append(r.problems, problem)
 		}
+	}
+}
+
+// UnusedPseudonym returns the warning about a name in redact.pseudonyms that replaces nothing.
+func UnusedPseudonym(name string) Problem {
+	return Problem{
+		Reason:  Ignored,
+		Message: fmt.Sprintf("redact.pseudonyms: %q is not an attribute from a request, so nothing is replaced", name),
+		Remedy:  "name userid, sessionid, or an attribute that metadata takes from a header, baggage or a field",
 	}
 }
 

@@ -337,9 +337,13 @@ metadata:
 				payload: Restricted,
 				sources: {a: {baggage: a}}}`,
 		},
+		"short names of pseudonyms": {
+			logger:       `{redact: {pseudonyms: [user, session, sessionid]}}`,
+			wantSettings: `{redact: {pseudonyms: [user, session, sessionid, userid]}, payload: Restricted}`,
+		},
 		"pseudonyms that replace nothing": {
-			logger:       `{redact: {pseudonyms: [team, user]}, metadata: [{attribute: team, value: risk}]}`,
-			wantSettings: `{redact: {pseudonyms: [team, user]}, payload: Restricted, metadata: {team: risk}}`,
+			logger:       `{redact: {pseudonyms: [team, usr]}, metadata: [{attribute: team, value: risk}]}`,
+			wantSettings: `{redact: {pseudonyms: [team, usr]}, payload: Restricted, metadata: {team: risk}}`,
 			wantWarnings: []string{"logger.redact.pseudonyms", "logger.redact.pseudonyms"},
 		},
 		"sampling by baggage": {
