@@ -150,17 +150,39 @@ func TestPseudonymsReachWaitingEvents(t *testing.T) {
 }
 
 // The arguments of a Revision can be older than the rule.
-func TestNewPodWithKeyButWithoutSettings(t *testing.T) {
+func TestNewPodWithoutSettings(t *testing.T) {
 	keyFlag, ada := newKeyFile(t)
-	for flag, want := range map[string]string{keyFlag: ada, "--pseudonym-key-file=": "Ada@example.com"} {
+	for flag, want := range map[string]struct{ user, tenant string }{
+		keyFlag:                 {ada, ada},
+		keyFlag + ".missing":    {"", "Ada@example.com"},
+		"--pseudonym-key-file=": {"Ada@example.com", "Ada@example.com"},
+	} {
 		server := newFakeSettingsServer(t)
-		h := newHarness(t, agenttest.WithSettings(userFromHeader), agenttest.WithArgs(flag, server.urlFlag(testService), rootFlag))
+		h := newHarness(t, agenttest.WithSettings("headers: {userid: X-User, sessionid: X-User, tenant: X-User}"),
+			agenttest.WithArgs(flag, server.urlFlag(testService), rootFlag))
 		postAsAda(h)
 		waitForHeldEvents(t, h)
 		h.Terminate()
 		h.Wait()
-		if got := h.Sink.WaitForKind("request").Attribute("userid"); got != want {
-			t.Errorf("%s: got the user %q, want %q", flag, got, want)
+		e := h.Sink.WaitForKind("request")
+		if e.Attribute("userid") != want.user || e.Attribute("sessionid") != want.user || e.Attribute("tenant") != want.tenant {
+			t.Errorf("%s: got %s, want %+v", flag, e, want)
 		}
+	}
+}
+
+// A Revision may mount a key that nobody has created or asked for.
+func TestNewPodWithoutKeyKeepsTheUserOnceItHasSettings(t *testing.T) {
+	server := newFakeSettingsServer(t)
+	h := newHarness(t, agenttest.WithSettings(userFromHeader),
+		agenttest.WithArgs("--pseudonym-key-file="+filepath.Join(t.TempDir(), "key"), server.urlFlag(testService), rootFlag))
+	postAsAda(h)
+	waitForHeldEvents(t, h)
+	server.setSettings(userFromHeader)
+	if e := h.Sink.WaitForKind("request"); e.Attribute("userid") != "Ada@example.com" || len(e.Data()) == 0 {
+		t.Errorf("got %s, want the user and the body", e)
+	}
+	if logs := h.Logs.String(); strings.Contains(logs, "has no key") {
+		t.Errorf("got the log\n%s\nwant no error about the key", logs)
 	}
 }

@@ -209,7 +209,7 @@ func (c *Capture) applySettings() {
 		}
 		c.setReportBuilder(builder)
 	}
-	lacksKey := len(settings.Redact.Pseudonyms) > 0 && c.keyErr != nil
+	lacksKey := len(c.settingsStore.Current().Redact.Pseudonyms) > 0 && c.keyErr != nil
 	if lacksKey {
 		c.logger.Error("redact.pseudonyms has no key; dropping those attributes and masking their fields", zap.Error(c.keyErr))
 	}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -43,9 +44,14 @@ func (c *Capture) currentSettings() agentconfig.Settings {
 	case c.fileState == fileUnread && settings.Payload == agentconfig.PayloadAll:
 		settings.Payload = agentconfig.PayloadUnconfirmed
 	}
-	// A key shows that pseudonyms are in use, and the unknown settings may ask for them in any attribute.
-	if c.env.Pod.PseudonymKey != nil && (settings.IsUnconfirmed || c.fileState != fileKnown) {
-		_ = settings.Restrict(agentconfig.PseudonymsFor(settings.RequestAttributeNames())) // An error only bans bodies.
+	// The flag shows that pseudonyms are in use, and the unknown settings may ask for them in any attribute. Without a key
+	// only the user and the session are dropped, because Triggers and bills need the other attributes.
+	if c.config.PseudonymKeyFile != "" && (settings.IsUnconfirmed || c.fileState != fileKnown) {
+		names := []string{cloudevent.UserID, cloudevent.SessionID}
+		if c.env.Pod.PseudonymKey != nil {
+			names = append(names, settings.RequestAttributeNames()...)
+		}
+		_ = settings.Restrict(agentconfig.PseudonymsFor(names)) // An error only bans bodies.
 	}
 	return settings
 }
