@@ -133,10 +133,13 @@ func numericID(number gjson.Result) string {
 	return strings.Clone(strings.TrimSuffix(number.Raw, ".0"))
 }
 
-// Claim returns the user that the fields name. Any string takes precedence over a number.
-func (u *UserFields) Claim() (number Claim) {
+// Claim returns the user that the fields name. Any string takes precedence over a mask, and a mask over a number.
+func (u *UserFields) Claim() Claim {
+	var masked, number Claim
 	for i, value := range u.values {
-		if claim := newClaim(userFields[i], NormalizeUser(jsonview.Label(value))); claim != (Claim{}) {
+		if claim := newClaim(userFields[i], NormalizeUser(jsonview.Label(value))); claim.Value == Mask {
+			masked = cmp.Or(masked, claim)
+		} else if claim != (Claim{}) {
 			return claim
 		}
 		// A number at the very end may have lost digits, and would then name another user.
@@ -145,7 +148,7 @@ func (u *UserFields) Claim() (number Claim) {
 			number = cmp.Or(number, newClaim(userFields[i], numericID(value)))
 		}
 	}
-	return number
+	return cmp.Or(masked, number)
 }
 
 // formLabel returns the value of a multipart form's field, or "" if it is long or truncated. Of repeated fields, the

@@ -11,11 +11,11 @@ SPDX-License-Identifier: Apache-2.0
 //
 //   - "data" means that a field of the body was replaced.
 //   - Any other name is that of an attribute. Its value was replaced in the attribute itself or, if the event has no
-//     such attribute, in the fields from which a subscriber derives userid or sessionid.
+//     such attribute, in the fields that the rule covers with it.
 //
 // The list does not name the key, because each pseudonym does. A sidecar without a key writes the same list, but drops
-// the attribute and masks the fields. So a listed name whose value is missing or is no pseudonym means that there was
-// no key. Neither change is listed in sidenoteredacted.
+// the attribute and masks the fields. Neither change is listed in sidenoteredacted. That lists only the mask which
+// replaces an object or a list.
 package pseudonym
 
 import (
@@ -95,12 +95,17 @@ func (k *Key) Pseudonym(value string) string {
 	if value == "" || Is(value) {
 		return value
 	}
-	if strings.Contains(value, "@") {
-		value = strings.ToLower(value)
-	}
 	mac := hmac.New(sha256.New, k.secret)
-	mac.Write([]byte(value))
+	mac.Write([]byte(Normalize(value)))
 	return Prefix + k.id + "_" + hex.EncodeToString(mac.Sum(nil)[:macDigits/2])
+}
+
+// Normalize returns the spelling of a value from which its pseudonym is made.
+func Normalize(value string) string {
+	if strings.Contains(value, "@") {
+		return strings.ToLower(value)
+	}
+	return value
 }
 
 // Is reports whether the whole of value has the form of a pseudonym.

@@ -14,6 +14,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -26,9 +28,9 @@ func newPseudonymizer(settings *agentconfig.Settings, pod Pod) *redaction.Pseudo
 	if len(names) == 0 {
 		return nil
 	}
-	return redaction.NewPseudonymizer(pod.PseudonymKey, names, func(name string) string {
+	return redaction.NewPseudonymizer(pod.PseudonymKey, names, func(name string) (path, member string) {
 		source, _ := settings.Source(name)
-		return source.Path()
+		return source.Path(), source.Baggage
 	})
 }
 
@@ -37,7 +39,12 @@ func newPseudonymizer(settings *agentconfig.Settings, pod Pod) *redaction.Pseudo
 func (b *Builder) pseudonymize(
 	e *Event, source rewrite.Source, request *redactedRequest,
 ) (_ *Event, omittedReason string) {
-	body, changed, err := b.pseudonymizer.Body(source, int(b.settings.LargestBody()))
+	recording := *b
+	recording.pseudonymizer = b.pseudonymizer.Recording(&request.ids)
+	b = &recording
+	b.recordIDs(e, request)
+	replaced, err := b.pseudonymizer.Body(source, int(b.settings.LargestBody()))
+	body, changed := replaced.Body, replaced.Attributes
 	if err != nil {
 		if e, omittedReason = b.omitUnsafeBody(e, err); e == nil {
 			return nil, omittedReason
@@ -46,6 +53,13 @@ func (b *Builder) pseudonymize(
 	}
 
 	attributes, omitted := splitAttributes(e)
+	if source.IsRequest {
+		isNamed := func(name string) bool { return slices.Contains(b.pseudonymizer.Attributes(), name) }
+		request.hasAllIDs = (OmittedReason(e) == "" || isShortened(OmittedReason(e))) && !slices.ContainsFunc(omitted, isNamed)
+	}
+	if replaced.IsMasked {
+		attributes = addToList(attributes, e, cloudevent.Redacted, []string{cloudevent.RedactedData})
+	}
 	if len(changed) > 0 {
 		changed = append(changed, cloudevent.RedactedData)
 		attributes = setBodySizes(attributes, e, body)
@@ -66,11 +80,13 @@ func (b *Builder) pseudonymize(
 			kept = appendAttribute(kept, name, value)
 		}
 	}
+	if isError(e) && request.hasAllIDs {
+		request.isIDQuoted = request.isIDQuoted || quotesID(e, body, source.Reserve, &request.ids)
+	}
 	if len(changed) == 0 {
 		return e, omittedReason
 	}
 
-	request.isPseudonymized = true
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
 	for i := 0; i < len(changed) && b.countRule != nil; i++ {
@@ -80,6 +96,59 @@ func (b *Builder) pseudonymize(
 	return New(b.limitAttributes(kept, omitted, e.DataContentType()), e.DataContentType(), body.Data), omittedReason
 }
 
+// recordIDs notes the IDs that the attributes of e have, because its body may repeat them.
+func (b *Builder) recordIDs(e *Event, request *redactedRequest) {
+	fields := bodyFields(e)
+	for _, name := range b.pseudonymizer.Attributes() {
+		if value := extension(e, name); value != b.settings.Metadata[name] {
+			b.pseudonymizer.Attribute(name, strings.TrimPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix), value)
+		}
+	}
+	for name := range fields {
+		for _, path := range request.originals[fields.Get(name)] {
+			b.pseudonymizer.Attribute("", path, extension(e, name))
+		}
+	}
+}
+
+// findOriginals notes which IDs the fields of a request repeat. An event that lacks the body cannot tell, and the rule
+// may arrive later.
+func (x *Exchange) findOriginals(c *content) {
+	data := c.data
+	if len(data) == 0 {
+		data = c.partialData
+	}
+	for path, value := range c.fields {
+		if paths := redaction.FindOriginals(data, path, value); paths != nil {
+			if x.origin.Originals == nil {
+				x.origin.Originals = map[string][]string{}
+			}
+			x.origin.Originals[path], x.redactedRequest.originals = paths, x.origin.Originals
+		}
+	}
+}
+
+// quotesID reports whether an error may quote one of ids in its body or, without one, in the attributes from that body.
+func quotesID(e *Event, body payload.Body, reserve func(int) bool, ids *redaction.IDs) bool {
+	const copies, freeBytes = 4, 64 << 10
+
+	if len(body.Data) == 0 {
+		text := extension(e, cloudevent.GenAIErrorType)
+		for name, entries := range bodyFields(e) {
+			if strings.HasPrefix(entries[0], cloudevent.ResponseFieldPrefix) {
+				text += "\n" + extension(e, name)
+			}
+		}
+		return ids.MayBeQuotedIn(text)
+	}
+	lacksMemory := len(body.Data) > freeBytes && reserve != nil && !reserve(copies*len(body.Data))
+	if isBase64 := strings.Contains(body.ContentType, "grpc-web-text"); isBase64 || lacksMemory {
+		return !ids.IsEmpty()
+	}
+	text, _ := bodyparse.Decode(body.ContentType, body.Data)
+	return ids.MayBeQuotedIn(jsonview.View(text))
+}
+
 // withoutPseudonymizedHeaders removes the headers of the named attributes from the metadata extension.
 func (b *Builder) withoutPseudonymizedHeaders(encoded string) string {
 	var header http.Header
@@ -87,6 +156,7 @@ func (b *Builder) withoutPseudonymizedHeaders(encoded string) string {
 	for _, name := range b.settings.Redact.Pseudonymized() {
 		source, _ := b.settings.Source(name)
 		for _, headerName := range append(metadata.BuiltInHeaders(name), source.Header) {
+			b.pseudonymizer.Attribute(name, "", header.Get(headerName)) // An error may quote it.
 			header.Del(headerName)
 		}
 		if source.Baggage != "" {

@@ -74,6 +74,7 @@ func TestPseudonymizedRequest(t *testing.T) {
 		return `{"device_id":"5e","account_uuid":"","session_id":"` + session + `"}`
 	}
 	claudeCode := func(session string) string { return `{"metadata":{"user_id":` + strconv.Quote(agentID(session)) + `}}` }
+	long := strings.Repeat("a", 9<<10)
 	const letta = `{"user":"user-00000000-0000-4000-8000-000000000000"}`
 	const tensors = `{"user":"ada@example.com","inputs":[{"parameters":{"binary_data_size":12}}]}`
 	for name, test := range map[string]struct {
@@ -92,8 +93,58 @@ func TestPseudonymizedRequest(t *testing.T) {
 			},
 		},
 		"the same text elsewhere": {
-			body: `{"messages":[{"user":"ada","content":"{\"user\":\"ada\"}"}],"user":{"age":7},"safety_identifier":null}`,
+			body: `{"messages":[{"user":"ada","content":"{\"user\":\"ada\"}"}],"user":{},"a":{"user":[1]},"safety_identifier":null}`,
 			want: map[string]string{listed: "", "bodybytes": ""},
+		},
+		"object and list": {
+			settings: userRule + "fields: {mail: user.email}", body: `{"user":{"email":"ada@example.com"},"safety_identifier":[1]}`,
+			want: map[string]string{
+				"data": `{"user":"***","safety_identifier":"***"}`, "sidenoteredacted": "data", "mail": ada, "userid": "",
+			},
+		},
+		"object beside an ID": {
+			settings: userRule + "maxPayloadBytes: 60", body: `{"user":{"a":1},"safety_identifier":"s"}`,
+			want: map[string]string{"omitted": "redaction", "userid": p("s")},
+		},
+		"object that the rule does not name": {
+			settings: "{redact: {pseudonyms: [sessionid, who]}, fields: {who: user.id, age: user.age}}", body: `{"user":{"id":1,"age":7}}`,
+			want: map[string]string{"data": `{"user":{"id":` + quoted("1") + `,"age":7}}`, "age": "7", "sidenoteredacted": ""},
+		},
+		"object in a form": {
+			body: "user%5Bname%5D=Ada&metadata[a]=b&metadata[user_id]=b&username=c",
+			want: map[string]string{
+				"data":             "user%5Bname%5D=%2A%2A%2A&metadata[a]=" + p("b") + "&metadata[user_id]=" + p("b") + "&username=c",
+				"sidenoteredacted": "data",
+			},
+		},
+		"copies": {
+			settings: userRule + "fields: {who: metadata.a, deep: metadata.b.c}",
+			body:     `{"model":"7","metadata":{"a":"7","b":{"c":"7"},"d":7,"e":"77","session_id":"s"},"user":7}`,
+			want: map[string]string{
+				"data": `{"model":"7","metadata":{"a":` + quoted("7") + `,"b":{"c":"7"},"d":7,"e":"77","session_id":"s"},"user":` +
+					quoted("7") + `}`,
+				"who": p("7"), "deep": "7", "genairequestmodel": "7",
+			},
+		},
+		"no copies without a user or a session": {
+			settings: "{redact: {pseudonyms: [who]}, fields: {who: a}}", body: `{"a":"b","metadata":{"a":"b"},"prompt_cache_key":"b"}`,
+			want: map[string]string{"data": `{"a":` + quoted("b") + `,"metadata":{"a":"b"},"prompt_cache_key":"b"}`},
+		},
+		"copy of an ID that is too long to keep": {
+			body: `{"user":"` + long + `","metadata":{"a":"` + long + `"}}`,
+			want: map[string]string{"data": `{"user":` + quoted(long) + `,"metadata":{"a":` + quoted(long) + `}}`},
+		},
+		"MCP's baggage": {
+			settings: userRule + "sources: {userid: {baggage: user.id}}", target: "/mcp",
+			body: `{"params":{"_meta":{"baggage":"a=ada, user.id = ada%40example.com;p=1,user.id=5%,user.id"}}}`,
+			want: map[string]string{
+				"data": `{"params":{"_meta":{"baggage":"a=ada, user.id =` + ada + `;p=1,user.id=` + p("5%") + `,user.id"}}}`,
+			},
+		},
+		"short names": {
+			settings: "{redact: {pseudonyms: [user, session]}, headers: {user: X-User}}", body: `{"user":"a"}`,
+			header: http.Header{"X-User": {"b"}, "X-Session-Id": {"c"}, "Thread-Id": {"d"}},
+			want:   map[string]string{"data": `{"user":` + quoted("a") + `}`, "user": p("b"), "sessionid": p("c"), "threadid": p("d")},
 		},
 		"number as pandas writes it": {body: `{"user":12345.0}`, want: map[string]string{"data": `{"user":` + quoted("12345") + `}`}},
 		"number that a string outranks": {
@@ -168,6 +219,9 @@ func TestPseudonymizedRequest(t *testing.T) {
 			body: `{"user":"ada@example.com"}`, change: func(b *event.Body) { b.TryReserve = func(int64) bool { return false } },
 			want: map[string]string{"data": "", "omitted": "memory", "userid": ada},
 		},
+		"truncated copy": {
+			body: `{"user":"ada","metadata":{"a":"ad`, want: map[string]string{"data": `{"user":` + quoted("ada") + `,"metadata":{"a":"***"`},
+		},
 		"truncated value": {body: `{"user":"ada@exa`, want: map[string]string{"data": `{"user":"***"`}},
 		"form":            {target: "/v1/audio/transcriptions", body: form("ada@example.com"), want: map[string]string{"data": form(ada)}},
 		"URL-encoded":     {body: "a=1&user=ada%40example.com", want: map[string]string{"data": "a=1&user=" + ada}},
@@ -205,6 +259,85 @@ func TestPseudonymizedRequest(t *testing.T) {
 				t.Errorf("the captured body has become %s", body.Data)
 			}
 		})
+	}
+}
+
+func TestPseudonymsInMalformedJSON(t *testing.T) {
+	const broken = `{"messages":[{"role":"user","content":"user: a 27" screen"}]`
+	for body, isOmitted := range map[string]bool{
+		broken + `,"user":"ada"}`:                         true,
+		broken + `,"us\u0065r" : 7}`:                      true,
+		broken + `,"metadata":{"user_id":"ada"}}`:         true,
+		broken + `,"order":{"ids":["ada"]}}`:              true,
+		`{"order":{"ids":[["a"b"],"ada"]}}`:               true,
+		`{"user":"a","metadata":{"b":"27"","c":"a"}}`:     true,
+		`{"a":"b"}","metadata":{"user_id":"ada"}}`:        true,
+		`{"user":"O"Brien"}`:                              true,
+		`{"user":Ada Lovelace}`:                           true,
+		`{'user': 'ada'}`:                                 true,
+		`{a: 1, user: "ada"}`:                             true,
+		`{\"user\":\"ada\"}`:                              true,
+		` "{\"user\": \"ada\"}"`:                          true,
+		`"{\u0022user\u0022:\u0022ada\u0022}"`:            true,
+		`"\"{\\\"user\\\":\\\"ada\\\"}\""`:                true,
+		"data: {\"a\":\"27\" x\",\"user\":\"ada\"}\n\n":   true,
+		inUTF16(broken + `,"user":"ada"}`):                true,
+		broken + `}`:                                      false,
+		broken + `,"metadata":{"a":"b"},"username":"c"}`:  false,
+		`{"user":"ada",` + broken[1:] + `}`:               false,
+		`{"user":null,"safety_identifier":{"user":"a"},}`: false,
+		`{"a":"Why is {\"user\": 1} refus`:                false,
+		"{\"a\":\"\\\"user\\\":\"}\n{\"user\":\"ada\"}\n": false,
+		"data: {\"a\":\"\\\"user\\\":\"}\nid: 1\n\n":      false,
+		`[INST] Why is "user": 1 refused?`:                false,
+		`Why is "user": 1 refused?`:                       false,
+		`"Translate \"user\": into French"`:               true,
+		`"Translate \"user\" into French: now"`:           false,
+	} {
+		builder := builderWithKey(t, "{redact: {pseudonyms: [userid, who]}, fields: {who: order.ids.1}}", testKey)
+		e, reason := builder.Request(exchangeWithHeaders(builder, chatPath, nil), new(wholeBody(body)))
+		if (reason == event.OmittedRedaction) != isOmitted || (len(e.Data()) == 0) != isOmitted {
+			t.Errorf("%s: got %s and the reason %q, want omitted = %t", body, e.Data(), reason, isOmitted)
+		}
+		if strings.Contains(string(e.Data()), `"ada"`) {
+			t.Errorf("%s: got %s", body, e.Data())
+		}
+	}
+}
+
+func TestErrorIsOmittedOnlyIfItMayQuoteAnID(t *testing.T) {
+	const ada, long = `{"user":"ada"}`, `{"user":"Zoë \"Z\" de\\Vries"}`
+	for _, test := range []struct {
+		request, header, message, contentType string
+		isOmitted                             bool
+	}{
+		{request: ada, message: "The context has 8192 tokens"},
+		{request: ada, message: `{"user":"ada"}`},
+		{request: ada, message: "ADA", isOmitted: true},
+		{request: ada, message: "&#97;d%61", isOmitted: true},
+		{request: ada, message: inUTF16("Not ada"), isOmitted: true},
+		{request: ada, message: "YWRh", contentType: "application/grpc-web-text", isOmitted: true},
+		{request: "{}", message: "YWRh", contentType: "application/grpc-web-text"},
+		{request: long, message: `Zoë "Z"...`},
+		{request: long, message: `ZO\u00cb \"Z\" ...`, isOmitted: true},
+		{request: long, message: `...de\\\\Vries`, isOmitted: true},
+		{request: long, message: "Zo%C3%AB+%22Z%22+", isOmitted: true},
+		{request: `{"user":1.2345E4,"safety_identifier":"zz"}`, message: "Not 12345", isOmitted: true},
+		{request: `{"prompt_cache_key":"k-1"}`, message: "Not k-1", isOmitted: true},
+		{request: `{"user":{"a":"b"}}`, message: "No", isOmitted: true},
+		{request: `{'user':'ada'}`, message: "No", isOmitted: true},
+		{request: "{}", header: "bob", message: "No"},
+		{request: "{}", header: "bob", message: "Not Bob", isOmitted: true},
+		{request: "{}", header: strings.Repeat("b", 2<<10), message: "No", isOmitted: true},
+	} {
+		builder := builderWithKey(t, userRule+"headers: {userid: X-User}", testKey)
+		exchange := exchangeWithHeaders(builder, predictPath, http.Header{"X-User": {test.header}})
+		builder.Request(exchange, new(wholeBody(test.request)))
+		response := event.Response{Body: wholeBody(test.message), Status: http.StatusBadRequest}
+		response.ContentType = test.contentType
+		if e, _ := builder.Response(exchange, &response); (len(e.Data()) == 0) != test.isOmitted {
+			t.Errorf("%.200v: got %q", test, e.Data())
+		}
 	}
 }
 
@@ -253,6 +386,14 @@ func TestPseudonymizedResponse(t *testing.T) {
 		"field of an error": {
 			settings: userRule + "sources: {why: {responseField: error.message}}", request: withUser, response: refusal, status: 429,
 			want: map[string]string{"why": ""},
+		},
+		"field of an error without the ID": {
+			settings: userRule + "sources: {why: {responseField: error.message}}", request: `{"user":"bob"}`, response: refusal,
+			status: 429, want: map[string]string{"why": "ada is over quota", "genaierrortype": "no quota for ada", "data": refusal},
+		},
+		"error after redaction": {
+			settings: "redact: {pseudonyms: [userid], fields: [pay]}", request: `{"user":"bob","pay":1}`, response: refusal,
+			status: 429, want: omitted,
 		},
 		"stopped stream": {
 			target: "/v1/responses", request: withUser, response: fmt.Sprintf(frame, "ada"), hasClientLeft: true,
@@ -477,9 +618,11 @@ func BenchmarkPseudonyms(b *testing.B) {
 				builder, request := builderWithKey(b, "redact: {pseudonyms: ["+rule+"]}", testKey), wholeBody(chat)
 				buffer := make([]byte, 0, 2*len(chat))
 				request.NewBuffer = func(int) []byte { return buffer } // The sidecar has a pool.
-				exchange := startExchange(builder, chatPath)
+				httpRequest := httptest.NewRequest(http.MethodPost, chatPath, nil)
 				b.ReportAllocs()
 				for b.Loop() {
+					exchange := builder.NewExchange(httpRequest, "id", time.Time{})
+					exchange.Sampled = true
 					if _, reason := builder.Request(exchange, &request); reason != "" {
 						b.Fatalf("the body was omitted: %s", reason)
 					}

@@ -132,14 +132,14 @@ func TestRedactedRequest(t *testing.T) {
 			if string(body.Data) != test.body {
 				t.Errorf("the captured body has become %s", body.Data)
 			}
-			if again, _ := builder.Redact(e); again != e {
+			if again, _ := builder.Redact(e, event.Origin{}); again != e {
 				t.Errorf("a second redaction gave %v", again)
 			}
 
 			// An event that waited must end up the same.
 			earlier := builderFor(t, strings.TrimPrefix(test.settings, someRules))
 			waiting, _ := earlier.Request(startExchange(earlier, cmp.Or(test.target, predictPath)), &body)
-			e, _ = builder.Redact(waiting)
+			e, _ = builder.Redact(waiting, event.Origin{})
 			checkEvent(t, e, test.want)
 		})
 	}

@@ -32,6 +32,8 @@ type Origin struct {
 	IsUnconfirmed bool
 	// Headers lists the names of the request's headers, each between two colons.
 	Headers string
+	// Originals maps the field of an attribute to the fields with IDs that it repeats, such as metadata.who to user.
+	Originals map[string][]string
 }
 
 // newOrigin returns the Origin of the events of settings, without Headers.
@@ -97,7 +99,7 @@ type Restricted struct {
 // gap would look like a loss.
 func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	result := Restricted{Origin: b.origin}
-	result.Origin.Headers = origin.Headers
+	result.Origin.Headers, result.Origin.Originals = origin.Headers, origin.Originals
 
 	isUsage := IsUsage(e)
 	if isUsage {
@@ -119,7 +121,7 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	if !b.isRedacted(origin) {
 		hadData := len(e.Data()) > 0
 		var ok bool
-		if e, ok = b.Redact(e); !ok || (hadData && len(e.Data()) == 0) {
+		if e, ok = b.Redact(e, origin); !ok || (hadData && len(e.Data()) == 0) {
 			result.Omitted = OmittedRedaction
 		}
 	}

@@ -85,6 +85,9 @@ func (t *Tape) ReadLenient(text string, start int) Value {
 	return value
 }
 
+// IsMalformed reports whether the last value has an error other than an early end.
+func (t *Tape) IsMalformed() bool { return t.isMalformed }
+
 func (t *Tape) read(text string, start int, isLenient bool) (value Value, isValid bool) {
 	t.text, t.nodes = text[:min(len(text), maxTapeBytes)], t.nodes[:0]
 	t.isLenient, t.isMalformed, t.isStopped = isLenient, false, false

@@ -46,6 +46,8 @@ type Value struct {
 	Text string
 	// IsString is false for the numbers and literals of JSON and of tensors. IsTruncated is true if a string lacks its end.
 	IsString, IsTruncated bool
+	// IsContainer is true for an object or a list. Only a [PathRewriter] passes one.
+	IsContainer bool
 }
 
 // Match is a sensitive range of a text.
