@@ -96,13 +96,18 @@ func (k *Key) Pseudonym(value string) string {
 		return value
 	}
 	mac := hmac.New(sha256.New, k.secret)
-	mac.Write([]byte(Normalize(value)))
+	mac.Write([]byte(Fold(value)))
 	return Prefix + k.id + "_" + hex.EncodeToString(mac.Sum(nil)[:macDigits/2])
 }
 
-// Normalize returns the spelling of a value from which its pseudonym is made.
-func Normalize(value string) string {
-	if strings.Contains(value, "@") {
+// IsAddress reports whether a value has an @, so that its letter case does not matter.
+func IsAddress(value string) bool {
+	return strings.Contains(value, "@")
+}
+
+// Fold puts an address into lower case, and returns any other value as it is.
+func Fold(value string) string {
+	if IsAddress(value) {
 		return strings.ToLower(value)
 	}
 	return value

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -16,7 +18,7 @@ import (
 // session_id have their attribute's value, and also the IDs from bodies.
 func PseudonymFields(name string) []string {
 	switch attribute := ParseField(name).MetadataKey; {
-	case name == "user_id", attribute == cloudevent.UserID:
+	case isUserField(name):
 		return []string{"user_id"}
 	case name == "session_id", attribute == cloudevent.SessionID:
 		return []string{"session_id"}
@@ -26,6 +28,32 @@ func PseudonymFields(name string) []string {
 		return []string{name}
 	}
 	return nil
+}
+
+func isUserField(name string) bool {
+	return name == "user_id" || strings.TrimPrefix(name, MetadataPrefix) == cloudevent.UserID
+}
+
+// FoldValue returns the form in which = and != compare a value of a [Field]. A user's ID with @ matches in any letter
+// case, as its pseudonym does.
+func FoldValue(field, value string) string {
+	if isUserField(field) {
+		return pseudonym.Fold(value)
+	}
+	return value
+}
+
+// IgnoresCase reports whether the comparison also accepts other spellings of its value: see [FoldValue].
+func (c Comparison) IgnoresCase() bool {
+	return isUserField(c.Field) && pseudonym.IsAddress(c.Value) && !c.Operator.HasOrder()
+}
+
+// ExactValues is like [Filter.Accepted], but also returns nil if a row can match with a value that is not listed.
+func (f Filter) ExactValues(field string) []string {
+	if isUserField(field) && slices.ContainsFunc(f.Where[field], pseudonym.IsAddress) {
+		return nil
+	}
+	return f.Accepted(field)
 }
 
 // UnkeyedMarker returns the key in Metadata that marks a row whose sidecar dropped an attribute, because it had no key

@@ -97,6 +97,9 @@ func compare(c table.Comparison) (fragment, error) {
 			alternatives = append(alternatives, build("? IS NOT NULL", value))
 		case c.Field == table.ToolField:
 			alternatives = append(alternatives, build("contains(split(?, ','), ?)", value, c.Value))
+		case c.IgnoresCase():
+			// Like Go, Trino maps each code point by itself, whatever the locale.
+			alternatives = append(alternatives, build("lower(?) = lower(?)", value, c.Value))
 		case stored.Type == table.TypeString || field.IsMetadata():
 			alternatives = append(alternatives, build(operators[c.Operator], value, c.Value))
 		default:

@@ -25,3 +25,17 @@ func TestExclusionKeepsRowsWithNull(t *testing.T) {
 		t.Errorf("got %+v and %v, want the end %s", got, err, want)
 	}
 }
+
+func TestOnlyAUsersAddressIgnoresCase(t *testing.T) {
+	for condition, want := range map[table.Comparison]string{
+		{Field: "user_id", Operator: table.Equal, Value: "Ada@x"}:    `(lower("user_id") = lower(?))`,
+		{Field: "userid", Operator: table.NotEqual, Value: "Ada@x"}:  `(lower(nullif(element_at("metadata", ?), '')) = lower(?))`,
+		{Field: "user_id", Operator: table.Equal, Value: "Ada"}:      `("user_id" = ?)`,
+		{Field: "user_id", Operator: table.Less, Value: "Ada@x"}:     `("user_id" < ?)`,
+		{Field: "session_id", Operator: table.Equal, Value: "Ada@x"}: `("session_id" = ?)`,
+	} {
+		if got, err := compare(condition); err != nil || got.text != want {
+			t.Errorf("%s: got %s and %v, want %s", condition, got.text, err, want)
+		}
+	}
+}

@@ -102,6 +102,30 @@ func TestRuledOutFileCostsOneRead(t *testing.T) {
 	}
 }
 
+func TestIndexFindsAnAddressInAnyCase(t *testing.T) {
+	rows := numberedRows(3)
+	rows[1].UserID, rows[2].UserID = "Ada@Example.com", "Bob"
+	current := writeRows(t, rows)
+	// The lists of an earlier release lack the mark, and the address in lower case.
+	mark := foldedUsersMark
+	foldedUsersMark = nil
+	older := writeRows(t, rows)
+	foldedUsersMark = mark
+
+	for user, want := range map[string][2]bool{
+		"ada@example.com": {false, false}, "ADA@example.com": {false, false}, "eve@example.com": {true, false},
+		"Bob": {false, false}, "bob": {true, true},
+	} {
+		matcher, err := rowfilter.Compile(table.Filter{}.With("user_id", user))
+		check(t, err)
+		for i, content := range [][]byte{current, older} {
+			if got, _ := isRuledOut(t, content, matcher.Lookups()...); got != want[i] {
+				t.Errorf("%s in file %d: got ruled out: %t", user, i, got)
+			}
+		}
+	}
+}
+
 func TestIndexRulesOutOtherGranules(t *testing.T) {
 	rows := numberedRows(2*maxGranuleRows + 10)
 	content := writeRows(t, rows)

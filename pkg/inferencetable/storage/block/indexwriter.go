@@ -68,6 +68,9 @@ func (w *indexWriter) append(x *table.Exchange) {
 			w.setRows[column]++
 		}
 	}
+	if folded := table.FoldValue("user_id", x.UserID); folded != x.UserID {
+		w.ids = appendIDHash(w.ids, folded)
+	}
 	if !w.addWords(x) {
 		w.cutWords()
 		w.firstWordRow++
@@ -133,7 +136,7 @@ func (w *indexWriter) cutIDs() {
 		}
 	}
 	if w.numRows > w.firstIDRow {
-		ids := w.addList(idList, w.ids)
+		ids := w.addList(idList, append(w.ids, foldedUsersMark...))
 		w.granules = append(w.granules, granule{FirstRow: w.firstIDRow, EndRow: w.numRows, IDs: ids})
 	}
 	w.ids = w.ids[:0]

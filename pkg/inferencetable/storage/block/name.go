@@ -301,7 +301,7 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 
 	filter := matcher.Filter()
 	for name := range filter.Where {
-		field, values := table.ParseField(name), filter.Accepted(name)
+		field, values := table.ParseField(name), filter.ExactValues(name)
 		if values == nil {
 			continue
 		}
@@ -340,7 +340,7 @@ func (n Name) AllMatch(matcher *rowfilter.Matcher) bool {
 		return field.Columns[0] == table.NamespaceColumn || (field.IsMetadata() && n.teamBy == slug(field.MetadataKey))
 	}
 	for name := range filter.Where {
-		if !isInName(name) || filter.Accepted(name) == nil {
+		if !isInName(name) || filter.ExactValues(name) == nil {
 			return false
 		}
 	}
@@ -360,7 +360,7 @@ func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 		return true
 	}
 	for name := range filter.Where {
-		field, values := table.ParseField(name), filter.Accepted(name)
+		field, values := table.ParseField(name), filter.ExactValues(name)
 		isTeam := field.IsMetadata() && field.MetadataKey == teamBy
 		if teamBy == "" {
 			isTeam = field.Columns[0] == table.NamespaceColumn

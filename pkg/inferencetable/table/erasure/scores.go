@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 func (w *walker) eraseNamedScores(ctx context.Context) error {
@@ -136,7 +137,7 @@ func (t Table) findNamedScores(ctx context.Context, filter table.Filter) iter.Se
 					break
 				}
 				matcher := allConditions
-				if err == nil && slices.Contains(voters, row.ScoreID) {
+				if err == nil && slices.Contains(voters, pseudonym.Fold(row.ScoreID)) {
 					matcher = otherConditions // A user can vote on the answer to another user.
 				}
 				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/split"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 const (
@@ -301,7 +302,7 @@ func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.E
 }
 
 func namesOtherUser(x, erased *table.Exchange) bool {
-	return x.UserID != "" && x.UserID != erased.UserID
+	return x.UserID != "" && pseudonym.Fold(x.UserID) != pseudonym.Fold(erased.UserID)
 }
 
 // take erases linked rows, after first erasing the rows and scores that depend on them.

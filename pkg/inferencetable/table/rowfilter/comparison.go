@@ -13,6 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 func clauseCondition(clause []table.Comparison) condition {
@@ -67,12 +68,14 @@ func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 				ids = append(ids, rowset.PresenceID(column, c.Operator != table.NotEqual))
 			}
 		case c.Operator == table.Equal:
-			ids = append(ids, c.Value)
+			ids = append(ids, table.FoldValue(c.Field, c.Value))
 		default:
 			return nil // Both NULL and other values match.
 		}
 	}
-	return new(rowset.NewIDLookup(ids...))
+	lookup := rowset.NewIDLookup(ids...)
+	lookup.HasFoldedUser = slices.ContainsFunc(clause, table.Comparison.IgnoresCase)
+	return &lookup
 }
 
 func comparisonPredicate(c table.Comparison) func(table.Value) bool {
@@ -84,6 +87,9 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
 	case c.Field == table.ToolField:
 		return func(v table.Value) bool { return slices.Contains(strings.Split(v.Text, ","), c.Value) }
+	case c.IgnoresCase():
+		wanted := pseudonym.Fold(c.Value)
+		return func(v table.Value) bool { return v.Key == field.MetadataKey && pseudonym.Fold(v.Text) == wanted }
 	case field.Columns[0].IsNumeric():
 		low, high, _ := c.Range() // The filter is valid.
 		return func(v table.Value) bool {

@@ -86,7 +86,7 @@ func (m *Matcher) NewTombstones(key []byte, now time.Time) (tombstones []Tombsto
 
 func (m *Matcher) newTombstone(key []byte, identity, id string, now time.Time) Tombstone {
 	t := Tombstone{
-		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), id),
+		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), table.FoldValue(identity, id)),
 		Conditions: make(map[string][]byte),
 		MinTime:    int64(m.TimeRange().Min),
 		MaxTime:    int64(min(m.TimeRange().Max, table.NewTimestamp(now)-1)),
@@ -94,7 +94,7 @@ func (m *Matcher) newTombstone(key []byte, identity, id string, now time.Time) T
 	}
 
 	for _, c := range m.filter.Conditions() {
-		name, wanted := c.Field, c.Value
+		name, wanted := c.Field, table.FoldValue(c.Field, c.Value)
 		if name == identity {
 			continue
 		}
@@ -175,7 +175,7 @@ func (s *TombstoneSet) Matches(x *table.Exchange) bool {
 	return false
 }
 
-// canonicalName returns a field's column name, or metadata.NAME for an attribute. Do not call it for the field id.
+// canonicalName returns the name of a field's first column, or metadata.NAME for an attribute.
 func canonicalName(f table.Field) string {
 	if f.IsMetadata() {
 		return table.MetadataPrefix + f.MetadataKey
@@ -183,7 +183,8 @@ func canonicalName(f table.Field) string {
 	return f.Columns[0].Name
 }
 
-// MatchingValues returns every value v for which the condition f=v matches x. Numbers are formatted as "LOW..HIGH".
+// MatchingValues returns every value v for which the condition f=v matches x. Numbers are formatted as "LOW..HIGH". Of
+// the spellings of a user's ID, it returns that of x, which an older tombstone has, and then that of [table.FoldValue].
 func MatchingValues(f table.Field, x *table.Exchange) []string {
 	var values []string
 	for _, column := range f.Columns {
@@ -196,6 +197,9 @@ func MatchingValues(f table.Field, x *table.Exchange) []string {
 				values = append(values, formatRange(v.Int, v.Int))
 			case v.Key == f.MetadataKey:
 				values = append(values, v.Text)
+				if folded := table.FoldValue(canonicalName(f), v.Text); folded != v.Text {
+					values = append(values, folded)
+				}
 			}
 		})
 	}

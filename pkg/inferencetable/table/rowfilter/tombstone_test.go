@@ -91,6 +91,33 @@ func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 	}
 }
 
+func TestTombstoneOfAnAddressIgnoresCase(t *testing.T) {
+	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")
+	erase := func(query string) []Tombstone { return compileQuery(t, query, erasedAt).NewTombstones(key, erasedAt) }
+	// An earlier release has hashed the ID as it was typed.
+	older := erase("user_id=other")
+	older[0].Identity = keyedHash(key, "user_id", "Ada@x")
+
+	for want, lists := range map[string][][]Tombstone{
+		"Ada@x ada@x ADA@X": {erase("user_id=aDa@x"), erase("userid=aDa@x"), erase("session_id=s&user_id=aDa@x")},
+		"Ada@x":             {older},
+		"Ada":               {erase("user_id=Ada")},
+	} {
+		for _, tombstones := range lists {
+			var got []string
+			for _, user := range []string{"Ada@x", "ada@x", "ADA@X", "ada@y", "Ada", "ada"} {
+				x := &table.Exchange{UserID: user, SessionID: "s", Metadata: map[string]string{"userid": user}}
+				if NewTombstoneSet(key, tombstones).Matches(x) {
+					got = append(got, user)
+				}
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("%q are dropped, want %s", got, want)
+			}
+		}
+	}
+}
+
 // An earlier release has stored the name agent for the column agent_instance. Today that name means an attribute.
 func TestTombstoneWithTheFormerNameOfAColumn(t *testing.T) {
 	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")

@@ -21,12 +21,14 @@ type IndexedRowSet interface {
 	Candidates(ctx context.Context, rows Selection, lookup Lookup) (Selection, error)
 }
 
-// Lookup describes the words or the IDs to find in a block's index. Exactly one of its fields is set.
+// Lookup describes the words or the IDs to find in a block's index. It has either Terms or IDHashes.
 type Lookup struct {
 	// Terms must each occur in one of [table.SearchedColumns].
 	Terms search.Terms
 	// IDHashes holds the [HashID] of each wanted ID or [PresenceID]. A row is a candidate if it matches any of them.
 	IDHashes map[uint32]bool
+	// HasFoldedUser is set if one of the IDs is a user's in the form of [table.FoldValue], which older indexes lack.
+	HasFoldedUser bool
 }
 
 // NewIDLookup returns a Lookup that matches any of the IDs. It hashes them once, for reuse across indexes.

@@ -13,6 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // Matcher selects the scores that an erasure deletes. Given target exchanges, it selects all their scores, and given a
@@ -55,10 +56,13 @@ func (m *Matcher) Files() *rowfilter.Matcher {
 }
 
 // CutVoters returns the users that a filter selects and that a score's ID can name, and the filter's other conditions.
+// The users are in the form of [pseudonym.Fold].
 func CutVoters(filter table.Filter) (voters []string, rest table.Filter) {
 	user := table.MustColumn("user_id")
 	for _, field := range []string{user.Name, user.Attribute, table.MetadataPrefix + user.Attribute} {
-		voters = append(voters, filter.Where[field]...)
+		for _, id := range filter.Where[field] {
+			voters = append(voters, pseudonym.Fold(id))
+		}
 		filter = filter.With(field, "")
 	}
 	namesNobody := func(id string) bool { return id == table.ScoreIDFromUI || id == table.ScoreIDFromCLI }
@@ -74,10 +78,10 @@ func (m *Matcher) SearchTexts() []string {
 }
 
 // IsNamed reports whether the filter's text occurs in the explanation, the label or the ID of a score. For a filter
-// without a text, it reports whether the score's ID is exactly one of the filter's users.
+// without a text, it reports whether the score's ID is one of the filter's users.
 func (m *Matcher) IsNamed(score table.Score) bool {
 	if !m.text.Filter().HasWords() {
-		return slices.Contains(m.voters, score.ID)
+		return slices.Contains(m.voters, pseudonym.Fold(score.ID))
 	}
 	return m.text.Matches(&table.Exchange{
 		Output: score.Explanation, Input: score.Label, Reasoning: score.ID, SearchText: searchText(score),
@@ -116,7 +120,8 @@ func (m *Matcher) Select(
 func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
 	mayBelong := func(values func(field string) []string) bool {
 		for field, wanted := range where {
-			if known := values(field); len(known) > 0 && !slices.Contains(known, wanted) {
+			isWanted := func(value string) bool { return table.FoldValue(field, value) == table.FoldValue(field, wanted) }
+			if known := values(field); len(known) > 0 && !slices.ContainsFunc(known, isWanted) {
 				return false
 			}
 		}

@@ -163,7 +163,7 @@ func message(role, content string) string {
 // newTenant returns the columns that all exchanges of a conversation share.
 func (g *generator) newTenant(namespace, service string) table.Exchange {
 	x := table.Exchange{Namespace: namespace, Service: service, Source: service + "-predictor"}
-	x.UserID = pick(g.random, "", "ada", "grace", "linus")
+	x.UserID = pick(g.random, "", "", "ada", "Ada", "grace@x.example", "Grace@X.example", "GRACE@X.EXAMPLE", "linus")
 	if oneIn(g.random, 6) {
 		return x
 	}

@@ -162,6 +162,8 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return r.labels[field] == operand
 	case value == nil:
 		return false
+	case field == "user_id" && operator == table.Equal && strings.Contains(operand, "@"):
+		return strings.EqualFold(r.UserID, operand)
 	}
 	order := compareOperand(field, value, operand)
 	// The condition holds if the operator contains the sign of the result: "<=" contains both "<" and "=".
