@@ -96,18 +96,13 @@ func (k *Key) Pseudonym(value string) string {
 		return value
 	}
 	mac := hmac.New(sha256.New, k.secret)
-	mac.Write([]byte(Fold(value)))
+	mac.Write([]byte(Normalize(value)))
 	return Prefix + k.id + "_" + hex.EncodeToString(mac.Sum(nil)[:macDigits/2])
 }
 
-// IsAddress reports whether a value has an @, so that its letter case does not matter.
-func IsAddress(value string) bool {
-	return strings.Contains(value, "@")
-}
-
-// Fold puts an address into lower case, and returns any other value as it is.
-func Fold(value string) string {
-	if IsAddress(value) {
+// Normalize returns the spelling of a value from which its pseudonym is made.
+func Normalize(value string) string {
+	if strings.Contains(value, "@") {
 		return strings.ToLower(value)
 	}
 	return value
@@ -133,6 +128,11 @@ func KeyID(value string) string {
 // IsKeyID reports whether id has the form of a key's ID.
 func IsKeyID(id string) bool {
 	return len(id) == idDigits && isHex(id)
+}
+
+// IsAddress reports whether [Normalize] ignores the letter case of a value.
+func IsAddress(value string) bool {
+	return strings.Contains(value, "@")
 }
 
 func isHex(digits string) bool {

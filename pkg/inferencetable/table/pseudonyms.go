@@ -38,7 +38,7 @@ func isUserField(name string) bool {
 // case, as its pseudonym does.
 func FoldValue(field, value string) string {
 	if isUserField(field) {
-		return pseudonym.Fold(value)
+		return pseudonym.Normalize(value)
 	}
 	return value
 }
@@ -62,13 +62,25 @@ func UnkeyedMarker(attribute string) string {
 	return "unkeyed." + attribute
 }
 
+// CanHavePseudonym reports whether the comparison names a value of a field with [PseudonymFields].
+func (c Comparison) CanHavePseudonym() bool {
+	return PseudonymFields(c.Field) != nil && !c.IsWildcard() && !c.Operator.HasOrder() && !c.searchesText()
+}
+
 // AddPseudonyms makes each value of a field with [PseudonymFields] also stand for its pseudonym under key. The
-// value stays, for the rows of sidecars that make no pseudonyms. It modifies f.Where.
+// value stays, for the rows of sidecars that make no pseudonyms. It modifies f.Where and f.Exclusions.
 func (f *Filter) AddPseudonyms(key *pseudonym.Key) {
 	for _, c := range f.Conditions() {
-		if PseudonymFields(c.Field) != nil && !c.IsWildcard() && !c.Operator.HasOrder() && !c.searchesText() {
+		if c.CanHavePseudonym() {
 			c.Value = key.Pseudonym(c.Value)
 			_ = f.addComparison(c, time.Time{}) // It is as valid as before.
+		}
+	}
+	for i, exclusion := range f.Exclusions {
+		for _, c := range exclusion {
+			if c.CanHavePseudonym() && !pseudonym.Is(c.Value) {
+				f.Exclusions[i] = append(f.Exclusions[i], Comparison{c.Field, c.Operator, key.Pseudonym(c.Value)})
+			}
 		}
 	}
 }

@@ -324,7 +324,7 @@ func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
 		s.model.send("request", fmt.Sprint(i), at, request, map[string]string{"omitted": turn.omitted})
 		s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer(i)+`}]}`, nil)
 	}
-	clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 3 other turns", "nothing was erased")
+	clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps and lists 3 linked", "nothing was erased")
 
 	command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes --max-delete=99").String())
 	found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
@@ -348,9 +348,11 @@ func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 			s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer+`}]}`, nil)
 			history += "," + answer + ","
 		}
-		clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 2 other turns", "nothing was erased")
+		clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps and lists 2 linked", "nothing was erased")
 
-		command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes --max-delete=99").String())
+		erased := s.run("erase Erika --yes --max-delete=99")
+		clitest.CheckResult(t, erased, 1, "an earlier turn of a conversation without a session ID")
+		command := regexp.MustCompile(`find --from .*`).FindString(erased.String())
 		found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
 		clitest.CheckResult(t, found, 0, "charged twice", "Elm Lane")
 		if strings.Contains(found.String(), "Hello") {

@@ -63,13 +63,12 @@ func (t *eraseTarget) summary() string {
 		summary += "\n" + t.unsearchedWarning
 	}
 	for _, id := range t.missingKeys {
-		summary += fmt.Sprintf("\nIt cannot match the pseudonyms of the key %s without --pseudonym-key-file.", id)
+		summary += fmt.Sprintf("\nIt cannot match the pseudonyms of the key %s.", id)
 	}
 	if len(t.preview.Kept) > 0 {
 		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
 	}
-	summary += t.describeRelated(t.preview.OtherTurns, "other turn", "conversations")
-	return summary + t.describeRelated(t.preview.AnonymousInTraces, "anonymous request", "traces")
+	return summary + t.describeRelated(t.preview.AnonymousInTraces)
 }
 
 // describeMatches returns the share of the requests that a text matches, such as "21 of 4,300 requests".
@@ -77,42 +76,54 @@ func (t *eraseTarget) describeMatches() string {
 	return format.Count(t.matches) + " of " + strutil.Count(t.searched, "request")
 }
 
-// describeRelated counts the rows that remain in the matched groups, such as traces, and gives the command to see them.
-func (t *eraseTarget) describeRelated(rows erasure.RelatedRows, noun, groups string) (text string) {
+// describeRelated counts the rows that remain in the matched traces, and gives the command to see them.
+func (t *eraseTarget) describeRelated(rows erasure.RelatedRows) (text string) {
 	if rows.IsPartial {
-		text = fmt.Sprintf("\nOnly %d of the %s were checked for %ss.", erasure.MaxRelatedIDs, groups, noun)
+		text = fmt.Sprintf("\nOnly %d of the traces were checked for anonymous requests.", erasure.MaxRelatedIDs)
 	}
 	if rows.Count == 0 {
 		return text
 	}
-	var conditions []string
-	for _, condition := range rows.Filter.Conditions() {
-		conditions = append(conditions, condition.String())
-	}
 	// Name only the first server, because "sidenote find" accepts only one --from. That is enough: the erasure flushes
 	// all servers, so any of them can then read every row.
-	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
-	return text + fmt.Sprintf("\nIt keeps %s of the matched %s. To see them:\n  %s --limit 0",
-		strutil.Count(rows.Count, noun), groups, command)
+	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), formatConditions(rows.Filter.Values()))
+	return text + fmt.Sprintf("\nIt keeps %s of the matched traces. To see them:\n  %s --limit 0",
+		strutil.Count(rows.Count, "anonymous request"), command)
 }
 
 func (t *eraseTarget) describeRedacted(rows erasure.RedactedRows) string {
 	parameters, _ := url.ParseQuery(rows.Filter) // The server has encoded the query.
-	var conditions []string
+	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), formatConditions(parameters))
+	return fmt.Sprintf("Kept %s in which the value that you erase by is redacted. To see them:\n  %s --limit 0\n",
+		strutil.Count(rows.Exchanges, "request"), command)
+}
+
+// describeErasureByUser gives the command that erases the pseudonyms of the address in the text.
+func (t *eraseTarget) describeErasureByUser(keyFiles []string) string {
+	byUser := t.filter.WithoutTexts().With("user_id", t.filter.Text)
+	command := t.commandLine("erase", t.servers, t.filter.Only("namespace"), formatConditions(byUser.Values()))
+	if len(keyFiles) == 0 {
+		keyFiles = []string{"KEY_FILE"}
+	}
+	for _, path := range keyFiles {
+		command += " --pseudonym-key-file " + strutil.ShellWord(path)
+	}
+	return "A text does not match its pseudonym. Erase by user too, or by the attribute that has the address:\n  " + command
+}
+
+func formatConditions(parameters url.Values) (conditions []string) {
 	for name, values := range parameters {
 		for _, value := range values {
 			conditions = append(conditions, table.ParameterComparison(name, value).String())
 		}
 	}
 	slices.Sort(conditions)
-	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
-	return fmt.Sprintf("Kept %s in which the value that you erase by is redacted. To see them:\n  %s --limit 0\n",
-		strutil.Count(rows.Exchanges, "request"), command)
+	return conditions
 }
 
 // describeKept returns a comment about an exchange, and the command that erases it, or shows it if it may be a stranger's.
 func (t *eraseTarget) describeKept(x erasure.KeptExchange) (comment, command string) {
-	if x.Reason == erasure.KeptPossibleTurn {
+	if x.Reason == erasure.KeptPossibleTurn || x.Reason == erasure.KeptPossibleEarlierTurn {
 		find := t.commandLine("find", t.servers[:1], x.Namespace, []string{"conversation_id=" + x.ConversationID})
 		return string(x.Reason) + ": review the turns, and erase by id", find + " --limit 0"
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
@@ -32,6 +33,11 @@ backends, the files of replay --save, warehouses and backups.`
 
 const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
 by user_id or session_id, without a text or a comparison, also applies to those.`
+
+const dryRunNote = `Note: only the erasure itself checks old file versions and snapshots, the volumes of
+removed servers, the files that a search skips, and whether it can drop late events.
+For a text, it also looks for bodies that cannot be read as text or were not decoded,
+and for digits between the words.`
 
 const guideURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/table/erase.md"
 
@@ -53,6 +59,8 @@ type eraseOptions struct {
 	allowedKeys      []string
 	maxDelete        int
 	isConfirmed      bool
+	copyPath         string
+	isDryRun         bool
 }
 
 // NewCommand returns the command "erase".
@@ -75,6 +83,9 @@ requests. Status 2 means that it could not run or finish.
 Guide: ` + guideURL,
 		Example: `  # Erase the requests of one user in one team:
   sidenote erase user_id=42 team=risk --reason "Ticket 1234"
+
+  # Answer a request for access: write a user's data to a file, and erase nothing:
+  sidenote erase user_id=42 --copy copy.jsonl --dry-run
 
   # Accept that the service "fraud" has anonymous requests:
   sidenote erase user_id=42 --allow-anonymous=fraud
@@ -122,6 +133,10 @@ Guide: ` + guideURL,
 		"delete nothing, and exit with status 2, if more than this `number` of requests match. Their scores and linked "+
 			"requests do not count, but other scores that contain the text do. By default, an erasure by text is limited "+
 			"to the number that you confirm")
+	flags.StringVar(&options.copyPath, "copy", "",
+		"first write all that will be deleted to this new `file`, as JSON lines. Nothing is deleted unless it is complete")
+	flags.BoolVar(&options.isDryRun, "dry-run", false,
+		"only report what would be deleted and kept, without asking. The exit status is 1 if data would remain")
 	flags.BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation. A text then needs --max-delete")
 	return command
 }
@@ -144,7 +159,13 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if err := request.Validate(); err != nil {
 		return err
 	}
-	if err := request.RequireLimit("--max-delete"); err != nil && o.isConfirmed {
+	if err := request.RequireLimit("--max-delete"); err != nil && o.isConfirmed && !o.isDryRun {
+		return err
+	}
+	if o.reason == "--dry-run" { // An empty variable in a script must not turn a dry run into an erasure.
+		return errors.New("--reason needs a text before --dry-run")
+	}
+	if err := checkCopyPath(o.copyPath); err != nil && command.Flags().Changed("copy") {
 		return err
 	}
 
@@ -172,7 +193,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	for _, target := range targets {
 		fmt.Fprintln(out, target.summary())
 	}
-	if !o.isConfirmed {
+	if !o.isConfirmed && !o.isDryRun {
 		if err := askUser(command, erasureQuestion(targets, count), filter.HasWords()); err != nil {
 			return errors.Join(err, fieldErr)
 		}
@@ -181,6 +202,13 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 		request.MaxDelete = new(count.Total()) // The user has confirmed this number.
 	}
 	report := erasureReport{hasUnknownField: fieldErr != nil}
+	if o.copyPath != "" {
+		if report.copied, err = writeCopy(ctx, o.copyPath, targets); err != nil {
+			return fmt.Errorf("nothing was erased, because the copy could not be completed: %w", err)
+		}
+		fmt.Fprintf(out, "Copied %s and %s to %s.\n",
+			strutil.Count(report.copied.Exchanges, "request"), strutil.Count(report.copied.Scores, "score"), o.copyPath)
+	}
 	err = o.eraseAll(ctx, out, targets, request, &report)
 	if report.knowsAttributes {
 		return err
@@ -195,7 +223,7 @@ func (o *eraseOptions) countMatches(
 ) (erasure.Matches, error) {
 	var total erasure.Matches
 	for _, target := range targets {
-		if err := target.count(ctx, o.allowedKeys); err != nil {
+		if err := target.count(ctx, o.allowedKeys, o.filter.Keys); err != nil {
 			return total, err
 		}
 		total.Exchanges += target.matches
@@ -266,7 +294,11 @@ func (o *eraseOptions) eraseAll(
 ) error {
 	var errs []error
 	for _, target := range targets {
-		errs = append(errs, target.erase(ctx, request, report))
+		errs = append(errs, target.erase(ctx, request, o.isDryRun, report))
+	}
+	if o.isDryRun {
+		fmt.Fprintln(out, "Dry run: nothing was erased. What follows would hold after the erasure.\n"+dryRunNote)
+		report.printRemains(out)
 	}
 	if report.hasResults {
 		report.print(out)
@@ -277,6 +309,11 @@ func (o *eraseOptions) eraseAll(
 	}
 	fmt.Fprint(out, strings.Join(report.redacted, ""))
 	report.printAnonymous(out)
+	for _, target := range targets {
+		if pseudonym.IsAddress(target.filter.Text) && len(target.missingKeys) > 0 {
+			fmt.Fprintln(out, target.describeErasureByUser(o.filter.KeyFiles))
+		}
+	}
 	return errors.Join(errors.Join(errs...), report.check(request))
 }
 
@@ -285,6 +322,8 @@ type erasureReport struct {
 	hasResults bool
 	total      erasure.Result
 	remains    []string
+	// copied is nil without --copy.
+	copied *erasure.Copy
 	// left counts the matches that a query still finds after the erasure.
 	left erasure.Matches
 	// kept holds, for each request that was kept, the reason and a command that erases it.
@@ -323,9 +362,7 @@ func (r *erasureReport) print(out io.Writer) {
 	if r.total.Scores > 0 {
 		fmt.Fprintf(out, "Erased %s, counting each version.\n", strutil.Count(r.total.Scores, "score"))
 	}
-	if len(r.remains) > 0 {
-		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
-	}
+	r.printRemains(out)
 	if len(r.opaque) > 0 {
 		fmt.Fprintf(out, "Could not be read as text in full, and were searched only as bytes:\n  %s\n",
 			strings.Join(r.opaque, "\n  "))
@@ -337,6 +374,12 @@ func (r *erasureReport) print(out io.Writer) {
 		fmt.Fprintln(out, lateEventsNote)
 	}
 	fmt.Fprintln(out, outsideCopiesNote)
+}
+
+func (r *erasureReport) printRemains(out io.Writer) {
+	if len(r.remains) > 0 {
+		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
+	}
 }
 
 func (r *erasureReport) printAnonymous(out io.Writer) {
@@ -357,10 +400,14 @@ func (r *erasureReport) printAnonymous(out io.Writer) {
 
 // check returns an error with exit status 1 unless the erasure is known to be complete.
 func (r *erasureReport) check(request erasure.Request) error {
-	if r.total.IsComplete(request) && r.left.Total() == 0 {
+	exceedsCopy := r.copied != nil && (r.total.Exchanges > r.copied.Exchanges || r.total.Scores > r.copied.Scores)
+	if r.total.IsComplete(request) && r.left.Total() == 0 && !exceedsCopy {
 		return nil
 	}
 	errs := []error{tableclient.UnreadableFilesError(r.total.Unreadable)}
+	if exceedsCopy {
+		errs = append(errs, errors.New("more was erased than copied: the copy lacks what arrived after it was written"))
+	}
 	if r.left.Total() > 0 {
 		errs = append(errs, fmt.Errorf("the erasure is incomplete: the filter still matches %s. Erase again, and "+
 			"upgrade the table server first if it is older than this command", r.left))
@@ -377,7 +424,7 @@ func (r *erasureReport) check(request erasure.Request) error {
 	}
 	for _, id := range r.total.MissingKeys {
 		errs = append(errs, fmt.Errorf("requests with pseudonyms of the key %[1]s may match: "+
-			"give that key with --pseudonym-key-file, or accept them with --allow-missing-key %[1]s", id))
+			"erase by user or attribute with --pseudonym-key-file, or accept them with --allow-missing-key %[1]s", id))
 	}
 	if !r.total.AcceptsAnonymous() {
 		errs = append(errs, errors.New(anonymousAdvice))

@@ -131,12 +131,15 @@ func TestEraseListsTheLaterTurnsOfAConversation(t *testing.T) {
 		return s
 	}
 	for _, servers := range []int{1, 2} {
-		for _, filter := range []string{"Erika --max-delete=1", "correlation_id=llm-1"} {
-			s := start(servers, "chat-7")
-			s.checkKept(s.run("erase --yes "+filter), "the same session", "llm-2", "llm-3")
-		}
-		// In their order, the printed commands keep no turn.
 		s := start(servers, "chat-7")
+		s.checkKept(s.run("erase --yes correlation_id=llm-1"), "the same session", "llm-2", "llm-3")
+		s = start(servers, "chat-7")
+		s.checkKept(s.run("erase --yes Erika --max-delete=1"), "an earlier turn of the same", "llm-0", "llm-2", "llm-3")
+		s = start(servers, "chat-7")
+		clitest.CheckResult(t, s.run("erase --yes Goodbye --max-delete=1 --allow-linked"), 0, "Erased 1 ", "llm-0")
+
+		// In their order, the printed commands keep no turn.
+		s = start(servers, "chat-7")
 		for _, match := range printedCommand.FindAllStringSubmatch(s.run("erase --yes correlation_id=llm-1").String(), -1) {
 			clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(match[1], "'", "")+" --yes"), 0)
 		}

@@ -171,14 +171,115 @@ func TestFindTakesTheRealValue(t *testing.T) {
 		for args, want := range map[string][]string{
 			"user_id=" + ada + old.flag + key.flag:  {"3 of 3"},
 			"userid=" + ada + key.flag:              {"2 of 2", "these keys: " + old.ID() + "\n"},
-			"user_id=Ada@Example.com" + key.flag:    {"1 of 1"},
+			"user_id=Ada@Example.com" + key.flag:    {"2 of 2"},
 			"user_id!=" + ada + old.flag + key.flag: {"1 of 1"},
 			"user_id=(any)" + key.flag:              {"4 of 4"},
+			"user_id=" + ada:                        {"1 of 1", old.ID(), key.ID()},
+			"user_id!=" + ada:                       {"3 of 3", old.ID(), key.ID()},
 			"user_id=bob":                           {"No request matches", key.ID()},
 		} {
 			clitest.CheckResult(t, cli.Run(t, "find --from "+from+" "+args), 0, want...)
 		}
 	}
+}
+
+func TestQueriesWarnOfPseudonyms(t *testing.T) {
+	key := newKeyFile(t, "key")
+	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
+	for n, user := range []string{"42", key.Pseudonym("42"), key.Pseudonym("43"), "42"} {
+		model := sidecar{t: t, server: source, service: "llm", agent: fmt.Sprint(n), isLost: func() bool { return false }}
+		attributes := map[string]string{"userid": user, "team": []string{"risk", "sales"}[n/3]}
+		model.send("request", model.agent, time.Now(), `{"messages":[{"role":"user","content":"Hi"}]}`, attributes)
+		model.send("response", model.agent, time.Now(), `{"choices":[{"message":{"content":"Ho"}}]}`, attributes)
+	}
+	output := filepath.Join(t.TempDir(), "chats.jsonl")
+	for command, withKey := range map[string]string{
+		"find": "3 of 3", "usage -o json": `"requests":3`, "export -o " + output: "from 3 requests",
+	} {
+		for args, isWarned := range map[string]bool{
+			"user_id=42": true, "user_id=42 team=risk": true,
+			"user_id=42 team=sales": false, "user_id=(any)": false, "team=risk": false, "user_id=42" + key.flag: false,
+		} {
+			got := cli.Run(t, command+" --from "+source.URL+" "+args)
+			if got.Status() != 0 || strings.Contains(got.Stderr, "pseudonyms") != isWarned {
+				t.Errorf("%s %s: want a warning: %t, got %s", command, args, isWarned, got)
+			}
+		}
+		clitest.CheckResult(t, cli.Run(t, command+" user_id=42 --from "+source.URL+key.flag), 0, withKey)
+	}
+	without := "usage -o json --without user_id=42 --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, without), 0, `"requests":2`, key.ID())
+	clitest.CheckResult(t, cli.Run(t, without+key.flag), 0, `"requests":1`)
+
+	for path, isWarned := range map[string]bool{
+		"/total?user_id=42&_live=true": true, "/usage?user_id=42": true,
+		"/total?user_id=42&_live=poll": false, "/total?user_id=42&team=sales": false,
+	} {
+		status, page := clitest.Get(t, source.URL+path)
+		isLive := strings.Contains(path, "_live")
+		if status != http.StatusOK || strings.Contains(string(page), "keys: "+key.ID()) != isWarned ||
+			strings.Contains(string(page), "_live=poll") != isLive {
+			t.Errorf("%s: want a warning: %t, got %d and %.2000s", path, isWarned, status, page)
+		}
+	}
+}
+
+func TestEraseByAnAddressFailsBesidePseudonyms(t *testing.T) {
+	key, other := newKeyFile(t, "key"), newKeyFile(t, "other")
+	hers, his := key.Pseudonym(ada), key.Pseudonym("bob@example.com")
+	for _, servers := range []int{1, 2} {
+		for _, test := range []struct {
+			attributes, args string
+			status           int
+		}{
+			{"userid=" + hers, ada, 1},
+			{"userid=" + hers, "Ada@Example.com" + key.flag, 1},
+			{"userid=" + hers, ada + other.flag, 1},
+			{"userid=" + his, ada, 1},
+			{"customer=" + hers, ada, 1},
+			{"customer=" + hers, ada + key.flag, 1},
+			{"userid=" + his, ada + key.flag, 0},
+			{"userid=" + hers + " email=" + ada, ada + key.flag, 0}, // The erasure deletes that row.
+			{"userid=" + hers, ada + " --allow-missing-key " + key.ID(), 0},
+			{"userid=" + hers, ada + " --allow-missing-key " + key.ID() + key.flag, 0},
+			{"userid=" + hers, ada + " namespace=bank", 0},
+			{"userid=" + hers, "Lovelace", 0},
+			{"userid=psn_player", ada, 0},
+		} {
+			s := newShop(t, servers)
+			addLinked(t, "a llm 100 "+test.attributes, s.servers...)
+			clitest.CheckResult(t, s.run("erase --dry-run "+test.args), test.status)
+			got := s.run("erase --yes --max-delete=9 --reason it " + test.args)
+			clitest.CheckResult(t, got, test.status)
+			if strings.Contains(got.Stdout, "user_id=") != (test.status == 1) {
+				t.Errorf("%+v: want the command by user only with status 1, got %s", test, got)
+			}
+			if servers == 1 && s.isListedAsComplete("it") != (test.status == 0) {
+				t.Errorf("%+v: the list of erasures disagrees with the status", test)
+			}
+		}
+	}
+
+	s := newShop(t, 1)
+	addLinked(t, "a llm 100 userid="+hers+"\nb llm 100 userid="+his, s.servers...)
+	byText := "erase --yes --max-delete=9 --since 1h " + ada + key.flag
+	followCommands(t, s.run(byText))
+	clitest.CheckResult(t, s.run(byText), 0)
+	checkRows(t, "b", s.servers...)
+}
+
+func TestEraseOfAnAddressIgnoresCase(t *testing.T) {
+	s, at := newShop(t, 1), time.Now().Add(-time.Minute)
+	s.servers[0].AddChat(1, "Hello", "Hello")
+	for n, user := range []string{"Ada@example.com", "ADA@EXAMPLE.COM", "ada@example.org"} {
+		s.gateway.chat(fmt.Sprint(n), at, time.Second, user, "Hello", 1)
+		addScore(t, s.servers[0], 1, user, "", table.ScoreAttached)
+		addScore(t, s.servers[0], 9, user, "", table.ScoreWaiting)
+	}
+	s.servers[0].MustFlush()
+	clitest.CheckResult(t, s.run("erase --yes user_id=aDa@example.com"), 0, "Erased 2 requests", "Erased 4 scores")
+	s.gateway.chat("late", at, time.Second, "adA@example.com", "Hello", 1)
+	checkRows(t, "exchange-1 gateway-2", s.servers...)
 }
 
 func TestAPINamesMissingKeys(t *testing.T) {
@@ -197,7 +298,8 @@ func TestAPINamesMissingKeys(t *testing.T) {
 		body, _ := io.ReadAll(response.Body)
 		response.Body.Close()
 		isNamed := strings.Contains(string(body), `"missing_keys":["`+key.ID()+`"]`)
-		if response.StatusCode != http.StatusOK || isNamed == test.isComplete {
+		hasRemains := strings.Contains(string(body), `"remains":["requests with pseudonyms of the key `+key.ID())
+		if response.StatusCode != http.StatusOK || isNamed == test.isComplete || hasRemains != isNamed {
 			t.Errorf("%s: got %s and %s", target, response.Status, body)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // eraseTarget is one table of an erasure.
@@ -34,7 +35,9 @@ type eraseTarget struct {
 	searched          int
 	unsearchedWarning string
 	preview           erasure.Preview
-	missingKeys       []string
+	// missingKeys are the keys whose pseudonyms may stand for a value or the text of the filter. allowedKeys are those
+	// that the user accepts, and those that were given and leave no pseudonym of the text.
+	missingKeys, allowedKeys []string
 }
 
 func collectServers(targets []*eraseTarget) []*tableclient.Server {
@@ -46,7 +49,7 @@ func collectServers(targets []*eraseTarget) []*tableclient.Server {
 }
 
 // count finds what the erasure would delete.
-func (t *eraseTarget) count(ctx context.Context, allowedKeys []string) error {
+func (t *eraseTarget) count(ctx context.Context, allowedKeys []string, keys []*pseudonym.Key) error {
 	info, err := tableclient.Identify(ctx, t.servers[0])
 	if err != nil {
 		return err
@@ -68,10 +71,31 @@ func (t *eraseTarget) count(ctx context.Context, allowedKeys []string) error {
 			return err
 		}
 	}
-	if t.missingKeys, err = t.whole.FindMissingKeys(ctx, t.filter, allowedKeys); err != nil {
+	if err := t.findMissingKeys(ctx, allowedKeys, keys); err != nil {
 		return err
 	}
 	t.preview, err = t.whole.Preview(ctx, t.filter)
+	return err
+}
+
+// findMissingKeys checks the given keys against an address in the text itself, because no server may get them.
+func (t *eraseTarget) findMissingKeys(ctx context.Context, allowedKeys []string, keys []*pseudonym.Key) error {
+	t.allowedKeys = slices.Clone(allowedKeys)
+	for _, key := range keys {
+		if !pseudonym.IsAddress(t.filter.Text) || slices.Contains(t.allowedKeys, key.ID()) {
+			continue
+		}
+		switch isKept, err := t.whole.IsPseudonymKept(ctx, t.filter, key); {
+		case err != nil:
+			return err
+		case isKept:
+			t.missingKeys = append(t.missingKeys, key.ID())
+		default:
+			t.allowedKeys = append(t.allowedKeys, key.ID())
+		}
+	}
+	others, err := t.whole.FindMissingKeys(ctx, t.filter, slices.Concat(t.allowedKeys, t.missingKeys))
+	t.missingKeys = append(t.missingKeys, others...)
 	return err
 }
 
@@ -88,7 +112,7 @@ func (t *eraseTarget) countSearched(ctx context.Context) error {
 // erase deletes the matching rows, on one server at a time so that servers do not rewrite the same files. With several
 // servers, it first erases the scores and linked rows of the matches, and stops if that fails. After that, a failing
 // server does not stop the others.
-func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report *erasureReport) error {
+func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, isDryRun bool, report *erasureReport) error {
 	var kept []erasure.KeptExchange
 	defer func() {
 		// Add the preview's list. After an error, a rerun cannot find these exchanges once the matching ones are gone, and
@@ -103,7 +127,13 @@ func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report
 	}()
 
 	report.total.Add(erasure.Result{MissingKeys: t.missingKeys, Kept: t.preview.Kept}) // An older server misses some.
-	request.Filter = t.filter
+	request.Filter, request.AllowedMissingKeys = t.filter, t.allowedKeys
+	if isDryRun {
+		result, err := t.whole.DryRun(ctx, request)
+		report.add(t, "the table", result)
+		kept = result.Kept
+		return err
+	}
 	var stopProgress func()
 	// With several servers, the CLI first erases the scores of the matching exchanges, and the rows linked to them. No
 	// single server can find them all, because it does not see the unflushed rows of the others.

@@ -87,6 +87,7 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
 		},
 	}
 	options.filter.AddTo(command)
+	options.filter.AddKeyFlag()
 	options.from.AddTo(command, backends.Cluster)
 	command.Flags().StringVar(&options.format, "format", "",
 		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
@@ -182,6 +183,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return fmt.Errorf("invalid --output: %w", err)
 	}
 	defer file.Discard()
+	source.WarnOfPseudonyms(ctx, stderr, filter)
 
 	progress, stopProgress := tableprogress.Start(ctx, source, filter, 0)
 	summary, err := o.write(ctx, &export.Exporter{

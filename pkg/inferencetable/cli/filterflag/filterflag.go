@@ -28,8 +28,11 @@ import (
 type Flags struct {
 	Where        []string
 	since, until string
-	// KeyFiles are the values of --pseudonym-key-file.
+	// Without are the values of --without, for a command that defines it.
+	Without []string
+	// KeyFiles are the values of --pseudonym-key-file. Parsing reads them into Keys.
 	KeyFiles []string
+	Keys     []*pseudonym.Key
 	FlagSet  *pflag.FlagSet
 	// Zone is the time zone of dates and times. Nil means the local one.
 	Zone *time.Location
@@ -80,7 +83,8 @@ func (f *Flags) AddKeyFlag() {
 // addPseudonyms makes the filter match the pseudonyms of its values too.
 func (f *Flags) addPseudonyms(filter table.Filter) (table.Filter, error) {
 	takesKey := func(c table.Comparison) bool { return table.PseudonymFields(c.Field) != nil }
-	if len(f.KeyFiles) > 0 && !slices.ContainsFunc(filter.Conditions(), takesKey) {
+	erasesAddress := f.command.Name() == "erase" && pseudonym.IsAddress(filter.Text)
+	if len(f.KeyFiles) > 0 && !erasesAddress && !slices.ContainsFunc(filter.AllConditions(), takesKey) {
 		return table.Filter{}, errors.New("--pseudonym-key-file needs a condition such as user_id=VALUE: " +
 			"a text does not match its pseudonym")
 	}
@@ -90,6 +94,7 @@ func (f *Flags) addPseudonyms(filter table.Filter) (table.Filter, error) {
 			return table.Filter{}, fmt.Errorf("invalid --pseudonym-key-file: %w", err)
 		}
 		filter.AddPseudonyms(key)
+		f.Keys = append(f.Keys, key)
 	}
 	return filter, nil
 }
@@ -156,6 +161,13 @@ func (f *Flags) parse(parse func(url.Values, time.Time) (table.Filter, error), a
 	filter, err := parse(parameters, time.Now().In(zone))
 	if err != nil {
 		return table.Filter{}, err
+	}
+	for _, text := range f.Without {
+		exclusion, err := table.ParseExclusion(text)
+		if err != nil {
+			return table.Filter{}, fmt.Errorf("invalid --without: %w", err)
+		}
+		filter = filter.Excluding(exclusion)
 	}
 	if hasPeriod := !filter.Since.IsZero() || !filter.Until.IsZero(); hasPeriod || f.ShowsTimes {
 		fmt.Fprintln(f.command.ErrOrStderr(), ZoneNote(zone))

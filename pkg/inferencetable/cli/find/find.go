@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -153,24 +151,14 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 		return tableclient.UnreadableFilesError(unreadableFiles)
 	}
 
-	return o.printSummary(command, source, query, printed, resent)
+	return printSummary(command, source, query, printed, resent)
 }
 
 // printSummary prints to stderr, so that a pipe gets only the exchanges.
-func (o *findOptions) printSummary(
-	command *cobra.Command, source *tableclient.Table, query table.Query, printed, resent int,
-) error {
+func printSummary(command *cobra.Command, source *tableclient.Table, query table.Query, printed, resent int) error {
 	ctx, stderr := command.Context(), command.ErrOrStderr()
 	fmt.Fprintln(stderr, summarizeFind(ctx, source, query, printed, resent))
-	if printed == 0 || len(o.filter.KeyFiles) > 0 {
-		// This is only a hint, so it neither fails a search nor delays it for long.
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		if keys, _ := (erasure.Table{Querier: source}).FindMissingKeys(ctx, query.Filter, nil); len(keys) > 0 {
-			fmt.Fprintf(stderr, "Requests with pseudonyms may match too. Add --pseudonym-key-file for each of these keys: %s\n",
-				strings.Join(keys, ", "))
-		}
-	}
+	source.WarnOfPseudonyms(ctx, stderr, query.Filter)
 	return tableclient.WarnOfUnsearched(ctx, stderr, source, query.Filter)
 }
 
@@ -204,7 +192,7 @@ func (o *findOptions) printSpreadsheet(command *cobra.Command, source *tableclie
 	if len(summary.Unreadable) > 0 {
 		return tableclient.UnreadableFilesError(summary.Unreadable)
 	}
-	return o.printSummary(command, source, query, summary.Records, 0)
+	return printSummary(command, source, query, summary.Records, 0)
 }
 
 // summarizeFind says how many matches were printed, and how many later turns only resend the matching text.

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -43,6 +44,17 @@ func WarnOfUnsearched(ctx context.Context, stderr io.Writer, querier table.Queri
 		fmt.Fprintln(stderr, "Warning:", warning)
 	}
 	return err
+}
+
+// WarnOfPseudonyms warns if a filter names a value that requests in its scope may have only as a pseudonym.
+func (t *Table) WarnOfPseudonyms(ctx context.Context, stderr io.Writer, filter table.Filter) {
+	var info table.ServerInfo
+	if len(t.servers) > 0 {
+		info, _ = Identify(ctx, t.servers[0]) // Without the team attribute, the warning covers all teams.
+	}
+	if warning := (erasure.Table{Querier: t, TeamBy: info.TeamBy}).DescribeMissingKeys(ctx, filter); warning != "" {
+		fmt.Fprintln(stderr, "Warning:", warning)
+	}
 }
 
 // WarnOfMixedHops warns if a filter matches the same request in several services, such as a gateway and its model.

@@ -32,7 +32,6 @@ type usageOptions struct {
 	filter  filterflag.Flags
 	from    tableclient.Flags
 	query   usage.Query
-	without []string
 	output  outputflag.Format
 	compare compareFlags
 }
@@ -73,6 +72,7 @@ billed with --without. A report has at most 50,000 rows.`,
 		},
 	}
 	options.filter.AddTo(command)
+	options.filter.AddKeyFlag()
 	options.from.AddTo(command, backends.Cluster)
 	flags := command.Flags()
 	flags.StringSliceVar(&options.query.By, "by", []string{"model"},
@@ -81,7 +81,7 @@ billed with --without. A report has at most 50,000 rows.`,
 		"also group by `period`: day, month, or a duration such as 1h")
 	flags.StringVar(&options.query.TimeZone, "time-zone", "",
 		"time `zone` of days, months, --since and --until, such as UTC or Europe/Berlin. By default the local one")
-	flags.StringArrayVar(&options.without, "without", nil,
+	flags.StringArrayVar(&options.filter.Without, "without", nil,
 		"leave out the requests that meet all these `conditions`, such as service=gateway,model=llama for a hop that is "+
 			"not billed. Can be repeated")
 	pricesflag.AddTo(command, &options.query.Prices,
@@ -100,13 +100,6 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
 	}
-	for _, text := range o.without {
-		exclusion, err := table.ParseExclusion(text)
-		if err != nil {
-			return fmt.Errorf("invalid --without: %w", err)
-		}
-		o.query.Filter = o.query.Filter.Excluding(exclusion)
-	}
 	o.query.Filter.Engine, o.query.SeparatesEmptyBodies = table.EngineAuto, true
 
 	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
@@ -115,6 +108,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		return err
 	}
 	defer source.Close()
+	source.WarnOfPseudonyms(ctx, stderr, o.query.Filter)
 	requested := o.query.Filter // completeQuery may shorten the period to begin at the first match.
 	if err := o.completeQuery(ctx, source); err != nil {
 		return err

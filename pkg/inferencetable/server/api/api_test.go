@@ -86,6 +86,12 @@ func (f *fakeStore) FindScores(ctx context.Context, filter table.Filter) iter.Se
 	return f.Select(ctx, table.Query{Filter: filter})
 }
 
+func (f *fakeStore) ReadScores(
+	_ context.Context, filter table.Filter, targets []*table.Exchange,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) { yield(sampleExchange, f.record(filter, targets)) }
+}
+
 func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*table.Exchange) (erasure.Result, error) {
 	return erasure.Result{Scores: 3}, f.record(filter, x)
 }
@@ -268,6 +274,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: map[string]string{"team": " a&b=c "}, Await: true})
 	},
 	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
+	"ReadScores": func(ctx context.Context, s fullStore) (any, error) {
+		return collect(s.ReadScores(ctx, sampleFilter, []*table.Exchange{sampleExchange}))
+	},
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
 		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
 	},

@@ -284,6 +284,10 @@ func (c *Client) call(ctx context.Context, req request, mediaType string) (io.Re
 		return response.Body, nil
 	}
 	defer response.Body.Close()
+	lacksRoute := response.StatusCode == http.StatusNotFound && response.Header.Get("Content-Type") != jsonMediaType
+	if lacksRoute && req.isInternal {
+		return nil, fmt.Errorf("the table server at %s is too old for this command: upgrade it", c.host)
+	}
 	return nil, c.responseError(response)
 }
 

@@ -59,6 +59,14 @@ func (s *Server) findScores(w http.ResponseWriter, r *http.Request, params param
 	return s.writeStream(w, r, table.Hits(s.store.FindScores(r.Context(), params.filter)))
 }
 
+func (s *Server) readScores(w http.ResponseWriter, r *http.Request, params parameters) error {
+	targets, err := readTargets(w, r)
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, table.Hits(s.store.ReadScores(r.Context(), params.filter, targets)))
+}
+
 func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params parameters) error {
 	targets, err := readTargets(w, r)
 	if err != nil {
@@ -204,6 +212,14 @@ func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[
 	return table.Exchanges(c.getStream(ctx, request{isInternal: true, path: "/scores/search", filter: filter}))
 }
 
+// ReadScores implements [erasure.Server].
+func (c *Client) ReadScores(
+	ctx context.Context, filter table.Filter, targets []*table.Exchange,
+) iter.Seq2[*table.Exchange, error] {
+	req := request{isInternal: true, path: "/scores/read", filter: filter}
+	return table.Exchanges(c.getStream(ctx, req.withTargets(targets)))
+}
+
 // EraseScores implements [erasure.Server].
 func (c *Client) EraseScores(
 	ctx context.Context, filter table.Filter, targets []*table.Exchange,
@@ -230,14 +246,19 @@ func (c *Client) PurgeCaches(ctx context.Context) error {
 }
 
 func (c *Client) postTargets(ctx context.Context, req request, targets []*table.Exchange) (erasure.Result, error) {
+	return c.awaitErasure(ctx, req.withTargets(targets), nil)
+}
+
+// withTargets returns the request as a POST of some exchanges.
+func (r request) withTargets(targets []*table.Exchange) request {
 	var body bytes.Buffer
 	encoder := newRecordEncoder(&body, cborMediaType)
 	for _, x := range targets {
 		_ = encoder.Encode(record{Exchange: x}) // A record always encodes.
 	}
 	_ = encoder.Encode(record{End: true})
-	req.method, req.body, req.bodyType = http.MethodPost, &body, cborMediaType
-	return c.awaitErasure(ctx, req, nil)
+	r.method, r.body, r.bodyType = http.MethodPost, &body, cborMediaType
+	return r
 }
 
 // HoldScores implements [erasure.Server]. The hold also ends with ctx, or with the connection.

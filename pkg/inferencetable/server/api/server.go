@@ -163,6 +163,7 @@ func (s *Server) internalRoutes() []route {
 		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
 		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
 		{http.MethodPost, "/scores/hold", nil, s.holdScores},
+		{http.MethodPost, "/scores/read", nil, drainOnError(s.admit(s.readScores))},
 	}...)
 }
 

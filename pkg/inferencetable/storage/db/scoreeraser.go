@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -16,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
@@ -96,6 +98,45 @@ func (db *DB) searchScores(
 		query.Filter = query.Filter.Within(filter, db.options.TeamBy)
 		for _, err := range store.table.executor.Select(ctx, query) {
 			if err != nil && !yield(nil, err) {
+				return
+			}
+		}
+	}
+}
+
+// ReadScores implements [erasure.Server].
+func (db *DB) ReadScores(
+	ctx context.Context, filter table.Filter, targets []*table.Exchange,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		matcher, invalidErr := scoring.NewMatcher(filter, targets, db.options.TeamBy)
+		store, err := db.scores.openExisting(ctx)
+		if err := cmp.Or(invalidErr, err); err != nil {
+			yield(nil, err)
+			return
+		}
+		if store == nil {
+			return
+		}
+		for _, entry := range store.waiting.All() {
+			isMatch := matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
+			if isMatch && !yield(scoring.Row(&table.Exchange{CorrelationID: entry.Score.Exchange}, entry.Score, ""), nil) {
+				return
+			}
+		}
+		if len(targets) == 0 && !filter.HasWords() {
+			return
+		}
+		query := table.Query{Filter: matcher.Files().Filter()}
+		for _, x := range targets {
+			query.Filter.IDs = append(query.Filter.IDs, x.CorrelationID)
+		}
+		for row, err := range store.table.executor.Select(ctx, query) {
+			var selected rowset.Selection
+			if err == nil {
+				selected, err = matcher.Select(ctx, rowset.Rows{row}, rowset.Selection{0})
+			}
+			if (err != nil || len(selected) > 0) && !yield(row, err) {
 				return
 			}
 		}

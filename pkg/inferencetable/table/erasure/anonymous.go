@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 )
 
 // AllServices stands for every service in Request.AllowedAnonymous.
@@ -86,10 +88,26 @@ func (w *walker) addAnonymous(ctx context.Context, filter table.Filter) error {
 	}
 	for _, group := range found.Groups {
 		rows := AnonymousRows{Namespace: group.Values[0], Service: group.Values[1], Exchanges: group.Exchanges}
+		rows.Exchanges -= w.countPreviewed(filter, func(x *table.Exchange) bool {
+			return x.Namespace == rows.Namespace && x.Service == rows.Service
+		})
 		rows.IsAccepted = acceptsAll || slices.Contains(w.request.AllowedAnonymous, rows.Service)
-		w.result.Anonymous = append(w.result.Anonymous, rows)
+		if rows.Exchanges > 0 {
+			w.result.Anonymous = append(w.result.Anonymous, rows)
+		}
 	}
 	return nil
+}
+
+// countPreviewed counts the linked rows that a dry run has left in place, among those that match and are accepted.
+func (w *walker) countPreviewed(filter table.Filter, accepts func(*table.Exchange) bool) (count int) {
+	matcher, _ := rowfilter.Compile(filter.WithoutTexts()) // A query has accepted it.
+	for _, x := range w.previewed {
+		if accepts(x) && matcher.Matches(x) {
+			count++
+		}
+	}
+	return count
 }
 
 // reportOtherSpelling adds a warning to Result.Remains if erasing by a metadata attribute misses rows that the
@@ -137,7 +155,8 @@ func (w *walker) keepNumericUser(ctx context.Context, anonymous table.Filter) er
 		if err != nil {
 			return err
 		}
-		if len(w.result.Kept) < maxKept && slices.Contains(users, x.Decoder().RequestClaims(x.RequestBody()).User.Value) {
+		isHers := slices.Contains(users, x.Decoder().RequestClaims(x.RequestBody()).User.Value)
+		if isHers && len(w.result.Kept) < maxKept && w.previewed[hop.NewRef(x)] == nil {
 			w.result.Kept = append(w.result.Kept, NewKeptExchange(table.ShortColumns.Apply(x), KeptNumericUser))
 		}
 	}

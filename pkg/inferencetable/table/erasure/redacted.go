@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
 // maxListedValues limits the values of one field in RedactedRows.Filter. A field with more values gets no condition.
@@ -43,7 +44,8 @@ func (w *walker) countRedacted(ctx context.Context) error {
 			return fmt.Errorf("count the requests with redacted values: %w", err)
 		}
 		stored, mayMatch := readRedactable(x, wanted)
-		if !mayMatch || !slices.ContainsFunc(slices.Collect(maps.Values(stored)), table.HasPlaceholder) {
+		isErased := w.previewed[hop.NewRef(x)] != nil
+		if isErased || !mayMatch || !slices.ContainsFunc(slices.Collect(maps.Values(stored)), table.HasPlaceholder) {
 			continue
 		}
 		count++

@@ -29,6 +29,7 @@ func (w *walker) reportRedactedIDs(ctx context.Context, identity *table.Column) 
 	if err != nil {
 		return fmt.Errorf("count the requests with a redacted %s: %w", identity.Name, err)
 	}
+	found.Exchanges -= w.countPreviewed(filter, func(*table.Exchange) bool { return true })
 	if found.Exchanges > 0 {
 		w.result.Remains = append(w.result.Remains, fmt.Sprintf(
 			"%s whose %s the sidecar has redacted (--where %s=true): for future requests, take %s from a header",

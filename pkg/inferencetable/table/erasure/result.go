@@ -29,7 +29,7 @@ type Result struct {
 	Anonymous []AnonymousRows `json:"anonymous,omitempty"`
 	// Redacted has an entry for each table in which rows hold a placeholder in place of a value of the filter.
 	Redacted []RedactedRows `json:"redacted,omitempty"`
-	// MissingKeys is the result of [Table.FindMissingKeys].
+	// MissingKeys is the result of [Table.FindMissingKeys]. Remains has them too, for a client that knows no keys.
 	MissingKeys []string `json:"missing_keys,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
@@ -98,6 +98,9 @@ const (
 	KeptSessionTurn  KeptReason = "a later turn of the same session"
 	KeptPossibleTurn KeptReason = "a later turn of a conversation without a session ID, which strangers can share"
 	KeptAcrossDigits KeptReason = "a row that has the text with digits between its words"
+	// KeptEarlierTurn and KeptPossibleEarlierTurn are only for an erasure by text.
+	KeptEarlierTurn         KeptReason = "an earlier turn of the same session"
+	KeptPossibleEarlierTurn KeptReason = "an earlier turn of a conversation without a session ID, which strangers can share"
 	// KeptIndirect is for an exchange that is reachable only through a kept exchange, or through too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
 	// KeptUndecodedText and KeptNumericUser are for rows that would match if this release had stored them.

@@ -38,21 +38,14 @@ func (w *walker) eraseNamedScores(ctx context.Context) error {
 
 // eraseScores deletes the scores of targets on all servers. The targets must fit into [table.MaxScoreTargetBytes].
 func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
+	if w.copy != nil {
+		return w.copyTargets(ctx, targets) // Every row comes here before it is erased.
+	}
 	if w.isPreview || !w.hasScores {
 		return nil
 	}
-	var trimmed []*table.Exchange
-	for _, x := range targets {
-		trimmed = append(trimmed, &table.Exchange{
-			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
-			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
-			ResponseID: x.ResponseID,
-			// A target that is itself a score must stay one, or the exchange would lose its other scores too.
-			ScoreName: x.ScoreName, ScoreID: x.ScoreID, ScoreValue: x.ScoreValue, ScoreLabel: x.ScoreLabel,
-		})
-	}
 	for _, server := range w.Servers {
-		erased, err := server.EraseScores(ctx, w.request.Filter, trimmed)
+		erased, err := server.EraseScores(ctx, w.request.Filter, trimTargets(targets))
 		w.result.Add(erased)
 		if err != nil {
 			return fmt.Errorf("erase scores: %w", err)
@@ -63,6 +56,20 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
 	}
 	return nil
+}
+
+// trimTargets returns the rows with only what identifies their scores.
+func trimTargets(targets []*table.Exchange) (trimmed []*table.Exchange) {
+	for _, x := range targets {
+		trimmed = append(trimmed, &table.Exchange{
+			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
+			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
+			ResponseID: x.ResponseID,
+			// A target that is itself a score must stay one, or the exchange would lose its other scores too.
+			ScoreName: x.ScoreName, ScoreID: x.ScoreID, ScoreValue: x.ScoreValue, ScoreLabel: x.ScoreLabel,
+		})
+	}
+	return trimmed
 }
 
 // errNoScores means that no server of a table has ever had a score.
@@ -137,7 +144,7 @@ func (t Table) findNamedScores(ctx context.Context, filter table.Filter) iter.Se
 					break
 				}
 				matcher := allConditions
-				if err == nil && slices.Contains(voters, pseudonym.Fold(row.ScoreID)) {
+				if err == nil && slices.Contains(voters, pseudonym.Normalize(row.ScoreID)) {
 					matcher = otherConditions // A user can vote on the answer to another user.
 				}
 				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))

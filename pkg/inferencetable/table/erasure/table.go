@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 //   - the GETs of their responses;
 //   - the inner hops of derived exchanges, and of all matches of an erasure by user or session.
 //
-// It only reports the other hops of its matches, and the later turns of their conversations and stored histories.
+// It only reports the other hops of its matches, and the other turns of their conversations and stored histories.
 //
 // Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row
 // is erased before that row, so that a second run finds all that an interrupted one has left.
@@ -48,9 +48,6 @@ type Preview struct {
 	IsByText bool
 	// Kept lists the linked exchanges that the erasure would leave in place.
 	Kept []KeptExchange
-	// OtherTurns is what an erasure by text leaves of the conversations that it matches, such as the turns before a person
-	// gave their name.
-	OtherTurns RelatedRows
 	// AnonymousInTraces is the anonymous rows that an erasure by user or session leaves in the traces that it matches,
 	// such as the calls of a memory layer.
 	AnonymousInTraces RelatedRows
@@ -80,9 +77,6 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		return Preview{}, err
 	}
 	preview.Linked, preview.Kept, preview.newestMatch = len(w.previewed), w.listKept(), w.newestMatch
-	if preview.OtherTurns, err = w.findOtherTurns(ctx); err != nil {
-		return Preview{}, err
-	}
 	preview.AnonymousInTraces, err = w.findAnonymousInTraces(ctx)
 	return preview, err
 }
@@ -95,7 +89,21 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	err = w.eraseNamedScores(ctx)
+	return w.run(ctx)
+}
+
+// DryRun returns what [Table.Erase] would report as kept, and sends only reads.
+func (t Table) DryRun(ctx context.Context, request Request) (Result, error) {
+	w, err := newWalker(t, request)
+	if err != nil {
+		return Result{}, err
+	}
+	w.isPreview = true
+	return w.run(ctx)
+}
+
+func (w *walker) run(ctx context.Context) (Result, error) {
+	err := w.eraseNamedScores(ctx)
 	if err == nil {
 		err = w.walk(ctx)
 	}
@@ -107,14 +115,11 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.countAnonymous(ctx)
 	}
 	if err == nil {
-		w.result.MissingKeys, err = t.FindMissingKeys(ctx, request.Filter, request.AllowedMissingKeys)
-	}
-	if err == nil {
 		err = w.countRedacted(ctx)
 	}
 	w.result.AddUnreadable(w.unreadable...)
 	w.result.Kept = append(w.listKept(), w.result.Kept...)
-	if w.isKeptFull && !request.AllowsLinked {
+	if w.isKeptFull && !w.request.AllowsLinked {
 		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
 	return w.result, err
@@ -140,7 +145,7 @@ func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
 	}
 	if w.isPreview {
 		for _, x := range rows {
-			w.previewed[hop.NewRef(x)] = true
+			w.previewed[hop.NewRef(x)] = x
 		}
 		return nil
 	}
@@ -176,6 +181,8 @@ type Server interface {
 	// match as a scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If
 	// the server has never stored a score, it yields only [table.ErrNotFound].
 	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
+	// ReadScores yields the score versions that EraseScores would delete, as FindScores does but with their explanations.
+	ReadScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) iter.Seq2[*table.Exchange, error]
 	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
 	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)
 	// HoldScores pauses the attaching of scores to exchanges until release is called. New scores are queued meanwhile.

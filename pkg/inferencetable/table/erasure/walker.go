@@ -54,12 +54,11 @@ type walker struct {
 
 	// If isPreview is set, the linked rows are collected in previewed instead of being erased.
 	isPreview bool
-	previewed map[hop.Ref]bool
-	// matchedTurns counts the matches by their conversation ID.
-	matchedTurns map[string]int
-	// matchedTraces counts the anonymous matches in each trace that has a match, as findRelated expects. Every count is 0,
-	// because only an erasure by user or session fills the map.
-	matchedTraces map[string]int
+	previewed map[hop.Ref]*table.Exchange
+	// copy is set in a preview that writes what it would erase.
+	copy *Copy
+	// matchedTraces has the traces of the matches, up to one more than [MaxRelatedIDs].
+	matchedTraces map[string]bool
 	// histories holds the matches that a model server may have stored for later turns.
 	histories storedHistories
 	hasScores bool
@@ -86,9 +85,8 @@ func newWalker(t Table, request Request) (*walker, error) {
 		firstMatches:  make(map[string]table.Timestamp),
 		hasScores:     true,
 		isOpen:        make(map[hop.Ref]bool),
-		matchedTurns:  make(map[string]int),
-		matchedTraces: make(map[string]int),
-		previewed:     make(map[hop.Ref]bool),
+		matchedTraces: make(map[string]bool),
+		previewed:     make(map[hop.Ref]*table.Exchange),
 		kept:          make(map[hop.Ref]KeptExchange),
 	}, nil
 }
@@ -108,11 +106,13 @@ func (w *walker) isConfined() bool {
 func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
 		w.newestMatch = cmp.Or(w.newestMatch, new(matches[0].Time))
-		w.noteRelatedIDs(matches)
 		if w.listsLinks {
 			w.histories.addMatches(w.TeamBy, matches)
 			for _, x := range matches {
 				w.firstMatches[x.ConversationID] = x.Time // The oldest comes last.
+				if x.TraceID != "" && len(w.matchedTraces) <= MaxRelatedIDs {
+					w.matchedTraces[x.TraceID] = true
+				}
 			}
 			delete(w.firstMatches, "")
 		}
@@ -302,7 +302,7 @@ func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.E
 }
 
 func namesOtherUser(x, erased *table.Exchange) bool {
-	return x.UserID != "" && pseudonym.Fold(x.UserID) != pseudonym.Fold(erased.UserID)
+	return x.UserID != "" && pseudonym.Normalize(x.UserID) != pseudonym.Normalize(erased.UserID)
 }
 
 // take erases linked rows, after first erasing the rows and scores that depend on them.
@@ -345,7 +345,7 @@ func (w *walker) keepAll(ctx context.Context, rows map[KeptReason][]*table.Excha
 
 // listKept returns the newest row first. Erased in that order, no turn leaves a later one.
 func (w *walker) listKept() []KeptExchange {
-	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ KeptExchange) bool { return w.previewed[ref] })
+	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ KeptExchange) bool { return w.previewed[ref] != nil })
 	return slices.SortedFunc(maps.Values(w.kept), func(a, b KeptExchange) int {
 		return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
 	})

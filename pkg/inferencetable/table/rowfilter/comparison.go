@@ -88,8 +88,8 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 	case c.Field == table.ToolField:
 		return func(v table.Value) bool { return slices.Contains(strings.Split(v.Text, ","), c.Value) }
 	case c.IgnoresCase():
-		wanted := pseudonym.Fold(c.Value)
-		return func(v table.Value) bool { return v.Key == field.MetadataKey && pseudonym.Fold(v.Text) == wanted }
+		wanted := pseudonym.Normalize(c.Value)
+		return func(v table.Value) bool { return v.Key == field.MetadataKey && pseudonym.Normalize(v.Text) == wanted }
 	case field.Columns[0].IsNumeric():
 		low, high, _ := c.Range() // The filter is valid.
 		return func(v table.Value) bool {

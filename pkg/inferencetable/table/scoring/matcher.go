@@ -56,12 +56,12 @@ func (m *Matcher) Files() *rowfilter.Matcher {
 }
 
 // CutVoters returns the users that a filter selects and that a score's ID can name, and the filter's other conditions.
-// The users are in the form of [pseudonym.Fold].
+// The users are in the form of [pseudonym.Normalize].
 func CutVoters(filter table.Filter) (voters []string, rest table.Filter) {
 	user := table.MustColumn("user_id")
 	for _, field := range []string{user.Name, user.Attribute, table.MetadataPrefix + user.Attribute} {
 		for _, id := range filter.Where[field] {
-			voters = append(voters, pseudonym.Fold(id))
+			voters = append(voters, pseudonym.Normalize(id))
 		}
 		filter = filter.With(field, "")
 	}
@@ -81,7 +81,7 @@ func (m *Matcher) SearchTexts() []string {
 // without a text, it reports whether the score's ID is one of the filter's users.
 func (m *Matcher) IsNamed(score table.Score) bool {
 	if !m.text.Filter().HasWords() {
-		return slices.Contains(m.voters, pseudonym.Fold(score.ID))
+		return slices.Contains(m.voters, pseudonym.Normalize(score.ID))
 	}
 	return m.text.Matches(&table.Exchange{
 		Output: score.Explanation, Input: score.Label, Reasoning: score.ID, SearchText: searchText(score),

@@ -56,3 +56,10 @@ func (t Table) Conversations(ctx context.Context, query table.ConversationQuery)
 	}
 	return page, err
 }
+
+// ReadScores records the rows whose scores are read, because an explanation is text.
+func (t Table) ReadScores(
+	ctx context.Context, filter table.Filter, targets []*table.Exchange,
+) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(t.record(ctx, table.AllColumns, table.Hits(t.Erasable.ReadScores(ctx, filter, targets))))
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
 // totalView counts the requests of the list. It loads after the rows, because it looks at every match.
@@ -26,6 +27,8 @@ type totalView struct {
 	MayHaveResent bool
 	// Unsearched is the sentence about the requests that had no body to search, or empty.
 	Unsearched string
+	// Pseudonyms warns that the filter misses pseudonyms. It is shown beside the total, and so outlasts the polls.
+	Pseudonyms string
 	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
@@ -33,8 +36,8 @@ type totalView struct {
 	PollIntervalMS int64
 }
 
-// liveParameter asks for a total that updates itself.
-const liveParameter = "_live"
+// liveParameter asks for a total that updates itself. The updates have the value livePoll.
+const liveParameter, livePoll = "_live", "poll"
 
 // maxResentCheck bounds the matches among which the resent turns are counted, because that reads their bodies.
 const maxResentCheck = 1000
@@ -76,8 +79,15 @@ func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 	view.IsSampled = view.Weighted != view.Stored-view.Auxiliary
 	view.ExceedsDownload = view.Stored > maxDownloadRows && r.filter.sort != costSort
 	if r.URL.Query().Has(liveParameter) && view.CompleteUntil.IsZero() {
-		view.PollURL, view.PollIntervalMS = r.URL.RequestURI(), s.pollIntervalMS(start)
+		view.PollURL, view.PollIntervalMS = r.filter.url("/total", liveParameter, livePoll), s.pollIntervalMS(start)
+	}
+	if r.URL.Query().Get(liveParameter) != livePoll {
+		view.Pseudonyms = s.describeMissingKeys(r, query.Filter)
 	}
 	s.render(w, http.StatusOK, "total", view)
 	return nil
+}
+
+func (s *Server) describeMissingKeys(r *request, filter table.Filter) string {
+	return erasure.Table{Querier: r.querier, TeamBy: s.teamBy}.DescribeMissingKeys(r.Context(), filter)
 }

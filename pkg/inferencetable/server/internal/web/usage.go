@@ -277,6 +277,9 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return err
 	}
 	view.EngineNote, view.Warnings = report.EngineNote(), report.Warnings()
+	if warning := s.describeMissingKeys(r, query.Filter); warning != "" {
+		view.Warnings = append(view.Warnings, warning)
+	}
 	if report.LossWarning() != "" && s.isOperator {
 		view.LossesURL = usageLossesURL(r.filter)
 	}
