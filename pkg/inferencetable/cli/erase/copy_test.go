@@ -91,7 +91,8 @@ func (s *randomShop) addChat(id, user string, at time.Time, voters []string) {
 func (s *randomShop) vote(server *clitest.Table, exchange, id string, owners ...string) {
 	for range 1 + s.random.IntN(2) {
 		score := table.Score{Exchange: exchange, Name: "helpful", Value: new(0.1), ID: id, Explanation: s.newToken(owners...)}
-		if _, err := server.AddScores(s.t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true}); err != nil {
+		request := table.ScoreRequest{Scores: []table.Score{score}, Await: true}
+		if _, err := server.AddScores(s.t.Context(), request); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -259,8 +260,9 @@ func TestNothingIsErasedWithoutACompleteCopy(t *testing.T) {
 	if len(files) != 1 || os.WriteFile(files[0], []byte("corrupt"), 0o600) != nil || source.PurgeCaches(t.Context()) != nil {
 		t.Fatalf("cannot corrupt %q", files)
 	}
-	clitest.CheckResult(t, cli.Run(t, "erase user_id=2 --yes --copy "+path+from), 2, "nothing was erased", filepath.Base(files[0]))
-	clitest.CheckResult(t, cli.Run(t, "erase user_id=2 --dry-run"+from), 1, "has 1 matching request", filepath.Base(files[0]))
+	name := filepath.Base(files[0])
+	clitest.CheckResult(t, cli.Run(t, "erase user_id=2 --yes --copy "+path+from), 2, "nothing was erased", name)
+	clitest.CheckResult(t, cli.Run(t, "erase user_id=2 --dry-run"+from), 1, "has 1 matching request", name)
 	if left := clitest.ReadTree(t, dir); !maps.Equal(left, map[string]string{existing: "earlier"}) {
 		t.Errorf("got the files %q", left)
 	}
@@ -303,8 +305,8 @@ func TestDryRunSendsOnlyReads(t *testing.T) {
 			return nil
 		})
 	}
-	clitest.CheckResult(t, cli.Run(t, erase), 1,
-		"2 matching requests", "nothing was erased", "an outer hop", `1 request of service "gateway"`, "only the erasure itself")
+	clitest.CheckResult(t, cli.Run(t, erase), 1, "2 matching requests", "nothing was erased",
+		"an outer hop", `1 request of service "gateway"`, "only the erasure itself")
 	if posts = slices.Compact(posts); !slices.Equal(posts, []string{"POST /api/internal/scores/read"}) {
 		t.Errorf("got the requests %q", posts)
 	}

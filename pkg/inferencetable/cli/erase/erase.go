@@ -133,10 +133,8 @@ Guide: ` + guideURL,
 		"delete nothing, and exit with status 2, if more than this `number` of requests match. Their scores and linked "+
 			"requests do not count, but other scores that contain the text do. By default, an erasure by text is limited "+
 			"to the number that you confirm")
-	flags.StringVar(&options.copyPath, "copy", "",
-		"first write all that will be deleted to this new `file`, as JSON lines. Nothing is deleted unless it is complete")
-	flags.BoolVar(&options.isDryRun, "dry-run", false,
-		"only report what would be deleted and kept, without asking. The exit status is 1 if data would remain")
+	flags.StringVar(&options.copyPath, "copy", "", "first write all that will be deleted to this new `file`, as JSON lines")
+	flags.BoolVar(&options.isDryRun, "dry-run", false, "only report what would be deleted and kept")
 	flags.BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation. A text then needs --max-delete")
 	return command
 }
