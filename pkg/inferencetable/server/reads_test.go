@@ -146,6 +146,7 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 		"POST /api/v1/replays":               {contentType: cbor, body: noRows},
 		"GET /api/internal/scores/search":    {query: "text=parcel"},
 		"POST /api/internal/scores/search":   {query: "text=parcel"},
+		"POST /api/internal/scores/read":     {query: "text=parcel", contentType: cbor, body: noRows, want: "read"},
 		"POST /api/internal/halves/drop":     {contentType: cbor, body: noRows, want: "erase"},
 		"POST /api/internal/caches/purge":    {want: "erase"},
 		"DELETE /api/v1/exchanges":           {query: "user_id=parcel&max_delete=1", want: "erase"},
