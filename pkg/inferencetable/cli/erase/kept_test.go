@@ -107,7 +107,7 @@ func TestEraseByTextListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
 			send(5, `"input":"Hello"`, "Hello, stranger")
 			send(6, fmt.Sprintf(test.turn, 5), "Goodbye, Wilma")
 
-			clitest.CheckResult(t, s.run("erase --yes --max-delete=9 Wilma"), 0, "Erased 1 request")
+			clitest.CheckResult(t, s.run("erase --yes --max-delete=9 --allow-linked Wilma"), 0, "Erased 1 request")
 			s.checkKept(s.run("erase --yes --max-delete=9 Erika"), "a later turn", "llm-3", "llm-4")
 		})
 	}

@@ -189,7 +189,7 @@ func TestQueriesWarnOfPseudonyms(t *testing.T) {
 	for n, user := range []string{"42", key.Pseudonym("42"), key.Pseudonym("43"), "42"} {
 		model := sidecar{t: t, server: source, service: "llm", agent: fmt.Sprint(n), isLost: func() bool { return false }}
 		attributes := map[string]string{"userid": user, "team": []string{"risk", "sales"}[n/3]}
-		model.send("request", model.agent, time.Now(), `{"messages":[{"role":"user","content":"Hi"}]}`, attributes)
+		model.send("request", model.agent, time.Now(), `{"messages":[{"role":"user","content":"`+model.agent+`"}]}`, attributes)
 		model.send("response", model.agent, time.Now(), `{"choices":[{"message":{"content":"Ho"}}]}`, attributes)
 	}
 	output := filepath.Join(t.TempDir(), "chats.jsonl")

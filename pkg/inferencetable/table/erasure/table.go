@@ -115,7 +115,13 @@ func (w *walker) run(ctx context.Context) (Result, error) {
 		err = w.countAnonymous(ctx)
 	}
 	if err == nil {
+		w.result.MissingKeys, err = w.FindMissingKeys(ctx, w.request.Filter, w.request.AllowedMissingKeys)
+	}
+	if err == nil {
 		err = w.countRedacted(ctx)
+	}
+	for _, id := range w.result.MissingKeys {
+		w.result.Remains = append(w.result.Remains, "requests with pseudonyms of the key "+id)
 	}
 	w.result.AddUnreadable(w.unreadable...)
 	w.result.Kept = append(w.listKept(), w.result.Kept...)
