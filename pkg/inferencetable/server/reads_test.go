@@ -45,6 +45,7 @@ type readLine struct {
 	Time               time.Time
 	Msg, Reader, Route string
 	Fields, IDs        []string
+	Conversations      []string
 	Rows               int
 }
 
@@ -105,6 +106,10 @@ type probe struct {
 	query, contentType, body string
 	// want is the message of the line, if the response does not show by itself that it needs one.
 	want string
+	// isRowless means that the line names no row.
+	isRowless bool
+	// hasOnlyCategories means that the response has a feature's categories, which belong to no single row.
+	hasOnlyCategories bool
 }
 
 func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
@@ -144,8 +149,8 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 		"GET /api/v1/completeness":           {query: "since=1h"},
 		"POST /api/v1/scores":                {body: `{"exchange":"turn-1","name":"a","value":1,"id":"a"}`},
 		"POST /api/v1/replays":               {contentType: cbor, body: noRows},
-		"GET /api/internal/scores/search":    {query: "text=parcel"},
-		"POST /api/internal/scores/search":   {query: "text=parcel"},
+		"GET /api/internal/scores/search":    {query: "text=parcel", want: "read", isRowless: true},
+		"POST /api/internal/scores/search":   {query: "text=parcel", want: "read", isRowless: true},
 		"POST /api/internal/scores/read":     {query: "text=parcel", contentType: cbor, body: noRows, want: "read"},
 		"POST /api/internal/halves/drop":     {contentType: cbor, body: noRows, want: "erase"},
 		"POST /api/internal/caches/purge":    {want: "erase"},
@@ -158,9 +163,8 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 		"POST /exchange/{key}/thumb":         {contentType: form, body: "value=1&note=parcel"},
 		"POST /exchange/{key}/resend":        {contentType: form, body: model + "&request=" + url.QueryEscape(image), want: "read"},
 		"POST /compare":                      {contentType: form, body: model, want: "read"},
-		"GET /features":                      {query: "since=1h", want: "read"},
+		"GET /features":                      {query: "since=1h", hasOnlyCategories: true},
 		"GET /features/requests":             {query: "since=1h&_feature=feature_0", want: "read"},
-		"GET /compare":                       {want: "read"},
 	}
 
 	patterns := listPatterns(reflect.ValueOf([]*api.Server{api.NewServer(nil, nil, nil)}), map[uintptr]bool{})
@@ -182,18 +186,19 @@ func TestEachRouteThatReturnsTextIsRecorded(t *testing.T) {
 				t.Errorf("%s: got %d, so add a probe that succeeds: %.200s", pattern, status, body)
 			}
 			want := ""
-			if secret.MatchString(body) {
+			if secret.MatchString(body) && !p.hasOnlyCategories {
 				want = "read"
 			}
 			if status < http.StatusBadRequest {
 				want = cmp.Or(p.want, want)
 			}
+			isRowless := want == "erase" || p.isRowless
 			lines := s.takeReads(want != "")
 			if want == "" && (len(lines) == 0 || status >= http.StatusBadRequest) {
 				continue
 			}
 			isRight := len(lines) == 1 && lines[0].Msg == want && lines[0].Route == pattern && lines[0].Reader == reader &&
-				(want == "erase" || (len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs)))
+				(isRowless || (len(lines[0].IDs) > 0 && lines[0].Rows == len(lines[0].IDs)))
 			if !isRight {
 				t.Errorf("%s for %s: got the lines %+v, want %q", pattern, reader, lines, want)
 			}
@@ -253,13 +258,21 @@ func TestLineOfARead(t *testing.T) {
 		ids = slices.Insert(ids, 0, fmt.Sprintf("turn-%03d", n))
 		s.send("request", ids[0], fmt.Sprintf(`{"messages":[{"role":"user","content":"Parcel %d"}]}`, n))
 	}
+	conversations := make(map[string]string)
 	header := readerHeader()
 	check := func(method, target string, want ...readLine) {
 		t.Helper()
 		s.do(method, target, header, "")
 		got := s.takeReads(len(want) > 0)
+		if len(got) < len(want) {
+			got = append(got, s.takeReads(true)...)
+		}
 		for i := range min(len(got), len(want)) {
 			want[i].Time = cmp.Or(got[i].Time, time.Now())
+			want[i].IDs, want[i].Conversations = append([]string{}, want[i].IDs...), []string{}
+			for _, id := range want[i].IDs {
+				want[i].Conversations = append(want[i].Conversations, conversations[id])
+			}
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s %s: got %+v, want %+v", method, target, got, want)
@@ -267,21 +280,41 @@ func TestLineOfARead(t *testing.T) {
 	}
 
 	search := s.uiURL + "/api/v1/search?search=parcel&topic=shipping&service!=parcel&_projection=short"
-	check("GET", search, readLine{
-		Msg: "read", Reader: "127.0.0.1", Route: "GET /api/v1/search", Fields: []string{"search", "service", "topic"},
-		Rows: 101, IDs: ids[:100],
-	})
-	check("HEAD", search)
-	check("GET", s.uiURL+"/api/v1/search?search=nothing")
+	line := func(route string, ids []string, fields ...string) readLine {
+		return readLine{Msg: "read", Reader: "127.0.0.1", Route: route, Fields: fields, Rows: len(ids), IDs: ids}
+	}
+	searchLine := func(ids []string) readLine { return line("GET /api/v1/search", ids, "search", "service", "topic") }
+	check("GET", search, searchLine(ids[:100]), searchLine(ids[100:]))
+
+	// A search of text gets a line without rows too.
+	check("HEAD", search, searchLine(nil))
+	check("GET", s.uiURL+"/api/v1/search?search=nothing", line("GET /api/v1/search", nil, "search"))
+	check("GET", s.uiURL+"/api/v1/count?text=parcel", line("GET /api/v1/count", nil, "text"))
+	check("GET", s.uiURL+"/api/v1/exchanges?text=parcel&_projection=short", line("GET /api/v1/exchanges", nil, "text"))
+	check("GET", s.uiURL+"/total?search=parcel", line("GET /total", nil, "search", "since"))
+
+	// These responses have no text.
 	check("GET", s.uiURL+"/api/v1/aggregate?_group_by=service")
-	check("GET", s.teamUIURL+"/total?search=parcel")
+	check("GET", s.uiURL+"/api/v1/exchanges?_projection=short")
+	check("GET", s.uiURL+"/download/rows")
+	check("GET", s.uiURL+"/compare")
+
+	header.Set("HX-Request", "true")
+	check("GET", s.uiURL+"/total?search=parcel")
+	check("GET", s.uiURL+"/total?search=parce", line("GET /total", nil, "search", "since"))
+	check("GET", s.uiURL+"/total?search=parce")
+	check("GET", s.uiURL+"/api/v1/count?text=parcel", line("GET /api/v1/count", nil, "text"))
 
 	// Claiming to poll hides no row that this reader has not been shown.
-	header.Set("HX-Request", "true")
 	list := readLine{Msg: "read", Reader: "ada", Route: "GET /{$}", Fields: []string{"search", "since"}, Rows: 50, IDs: ids[:50]}
 	check("GET", s.teamUIURL+"/?search=parcel", list)
 	check("GET", s.teamUIURL+"/?search=parcel")
 	s.send("response", ids[0], firstResponse)
+	answered, err := table.First(t.Context(), s.client, table.Query{Projection: table.ShortColumns})
+	if err != nil || answered.ConversationID == "" {
+		t.Fatalf("got %+v and %v, want a row in a conversation", answered, err)
+	}
+	conversations[ids[0]] = answered.ConversationID
 	check("GET", s.teamUIURL+"/?search=parcel", list)
 	check("GET", s.teamUIURL+"/?search=parce", list)
 	header.Set("X-User", "bob")

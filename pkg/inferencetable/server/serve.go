@@ -66,7 +66,8 @@ type Listeners struct {
 	// TeamUI optionally serves the web UI for teams. It accepts only clients in TeamProxy, and UIGuard's host names.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
-	// TeamUserHeader optionally is the header in which TeamProxy names the user, for the record of reads.
+	// TeamUserHeader optionally is the header in which TeamProxy names the user, for the record of reads. A request
+	// without it is refused.
 	TeamUserHeader string
 	// TeamURL is the URL under which users reach TeamUI. Its host is accepted too. It may be zero.
 	TeamURL url.URL
@@ -101,6 +102,10 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	})
 	add(func() error { return s.servePort(ctx, ctx, portUI, listeners.UI, s.UIHandler(listeners.UIGuard)) })
 	if listeners.TeamUI != nil {
+		if listeners.TeamUserHeader == "" {
+			s.options.Logger.Warn("the record of reads names nobody who uses the team UI: " +
+				"let its proxy name the user in a header, and set --team-user-header")
+		}
 		add(func() error { return s.servePort(ctx, ctx, portTeamUI, listeners.TeamUI, s.teamUIHandler(listeners)) })
 	}
 	return group.Run()

@@ -240,8 +240,8 @@ func TestEachPortServesOnlyItsOwnRoutes(t *testing.T) {
 
 	const storedText = "Where is my parcel?"
 	operator := http.Header{"Authorization": {"Bearer " + token}}
-	ownTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1hOng="}}   // team-a:x
-	otherTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1iOng="}} // team-b:x
+	ownTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1hOng="}, "X-User": {"ada"}}   // team-a:x
+	otherTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1iOng="}, "X-User": {"bob"}} // team-b:x
 	tests := []struct {
 		target     string
 		header     http.Header

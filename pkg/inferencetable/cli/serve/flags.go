@@ -104,7 +104,8 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
 	flags.StringVar(&o.userHeader, "team-user-header", "",
-		"`header` in which --team-proxy names the user, such as X-Forwarded-Email, for the record of reads in the log")
+		"`header` in which --team-proxy names the user, such as X-Forwarded-Email, for the record of reads in the log. "+
+			"A request without it gets 403")
 	flags.StringVar(&o.teamUIURL, "team-ui-url", "",
 		"external `URL` of the team UI, such as https://ml.example.com/sidenote/. The proxy must pass the path on. "+
 			"Its host needs no --ui-host, and must not serve users' code")

@@ -92,7 +92,7 @@ func (s *Server) register(prefix string, routes []route) {
 		s.mux.HandleFunc(route.method+" "+prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
 			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
 			if err == nil {
-				readlog.Describe(r, params.filter)
+				readlog.Describe(r, params.filter, false)
 				err = route.handle(w, r, params)
 			}
 			if err != nil {
@@ -199,7 +199,7 @@ func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
 		if err != nil {
 			return err
 		}
-		readlog.Describe(r, params.filter)
+		readlog.Describe(r, params.filter, false)
 		return handle(w, r, params)
 	}
 }

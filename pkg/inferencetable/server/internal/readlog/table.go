@@ -8,6 +8,7 @@ package readlog
 import (
 	"context"
 	"iter"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
@@ -16,7 +17,8 @@ import (
 // Table adds what is read to the record of the request, so a new handler is covered without a call of its own.
 type Table struct {
 	wholetable.Erasable
-	// SkipsShortRows omits the rows that are read without their texts. The web UI only sums those up.
+	// SkipsShortRows omits a row that is read without its texts even if it has a snippet or a score's explanation. The
+	// web UI only sums those rows up.
 	SkipsShortRows bool
 }
 
@@ -38,7 +40,7 @@ func (t Table) record(
 	}
 	return func(yield func(table.Hit, error) bool) {
 		for hit, err := range hits {
-			if err == nil {
+			if err == nil && hasText(hit, projection) {
 				Add(ctx, hit.Exchange)
 			}
 			if !yield(hit, err) {
@@ -46,6 +48,12 @@ func (t Table) record(
 			}
 		}
 	}
+}
+
+// hasText reports whether a hit has more than labels, numbers and attributes.
+func hasText(hit table.Hit, projection table.Projection) bool {
+	isExplained := func(score table.Score) bool { return score.Explanation != "" }
+	return projection != table.ShortColumns || len(hit.Snippets) > 0 || slices.ContainsFunc(hit.Exchange.Scores, isExplained)
 }
 
 // Conversations implements [table.Querier].

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -91,7 +92,8 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 		}
 	}
 
-	for x, err := range latest.read(r.Context(), r.querier, false) {
+	// The form only counts these requests.
+	for x, err := range latest.read(readlog.Skip(r.Context()), r.querier, false) {
 		if err != nil {
 			return err
 		}

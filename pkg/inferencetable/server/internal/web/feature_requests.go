@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -163,6 +164,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
 	for _, match := range matches.Matches {
 		x := match.Exchange
+		readlog.Add(r.Context(), x)
 		view.Requests = append(view.Requests, featureRequest{
 			URL: cellURL(r.filter.withoutConditions(), x.Key(), match.FirstRow, match.Column, finding.Output),
 			Exchange: &table.Exchange{

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -47,7 +48,8 @@ type driftPage struct {
 
 // withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
 func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
-	ctx, cancel := context.WithTimeout(r.Context(), driftTimeout)
+	// A comparison reads the bodies of a sample, and shows only their distribution.
+	ctx, cancel := context.WithTimeout(readlog.Skip(r.Context()), driftTimeout)
 	defer cancel()
 
 	page, err := s.loadDriftPage(ctx, r)

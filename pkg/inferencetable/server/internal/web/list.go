@@ -175,14 +175,13 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 			return err
 		}
 	}
-	isPoll := r.Header.Get("Hx-Request") != ""
-	if !isPoll {
+	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		s.addLosses(&view, r)
 	}
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)
 
-	readlog.AddList(recorded, page.Conversations, isPoll)
+	readlog.AddList(recorded, page.Conversations)
 	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
 }

@@ -20,13 +20,14 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 // The limits of a download of the list.
 const (
-	maxDownloadRows = 10_000
+	maxDownloadRows = readlog.MaxNamedRows
 	// maxExportBytes limits the total of the bytes that a download reads and writes, and thus its temporary files.
 	maxExportBytes = 1 << 30
 	// downloadMemory is the memory that is reserved for an export's buffers, such as a Parquet row group.
@@ -88,10 +89,12 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 			return limitBytes(s.selectDownload(ctx, r, query, chosen), file)
 		},
 	}
+	release := readlog.Hold(ctx)
 	summary, err := exporter.Write(ctx, chosen.Name, file, export.RowOptions{})
 	if err == nil {
 		err = checkDownload(summary, chosen, r.filter.Filter)
 	}
+	release(err == nil)
 	if err != nil {
 		return fmt.Errorf("nothing was downloaded: %w", err)
 	}

@@ -245,7 +245,8 @@ func (s *Server) handleRoute(pattern string, route route) {
 
 		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, cmp.Or(route.account, user.account))
 		defer lease.Close()
-		if isFragment := r.Header.Get("HX-Request") != ""; err != nil && isFragment {
+		isFragment := r.Header.Get("HX-Request") != ""
+		if err != nil && isFragment {
 			w.Header().Set("Retry-After", admission.RetryAfter)
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
@@ -255,7 +256,7 @@ func (s *Server) handleRoute(pattern string, route route) {
 		var filterErr error
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
-		readlog.Describe(r, page.filter.Filter)
+		readlog.Describe(r, page.filter.Filter, isFragment)
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
 		}
