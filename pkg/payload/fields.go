@@ -14,7 +14,8 @@ import (
 )
 
 // FieldValues maps dotted paths into a JSON request, such as metadata.feature, to what the request has there. A string
-// is unescaped, and a number or a boolean is as it was sent. A field that is absent or null has the value "".
+// is unescaped, and a number or a boolean is as it was sent. A field that is absent or null has the value "". A path
+// with a [Wildcard] has a JSON list of the values that are present.
 //
 // A path has no entry if it cannot be read: its value is an object, a list or longer than 1 KiB, or may be in a part of
 // the body that is missing.
@@ -55,8 +56,16 @@ func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 	return values
 }
 
+// ReadField returns the entry of [ReadPartialFields] for one path, or an empty string.
+func ReadField(body []byte, path string) string {
+	return ReadPartialFields(body, []string{path})[path]
+}
+
 func readField(text, path string, isPartial bool) (value string, isRead bool) {
-	field := jsonview.Lookup(gjson.Parse(text), path) // A valid path has none of gjson's special characters.
+	if HasWildcard(path) {
+		return readList(text, path, isPartial)
+	}
+	field := jsonview.Lookup(gjson.Parse(text), path) // A valid path has no other of gjson's special characters.
 	if !field.Exists() {
 		return "", !isPartial || isKnownAbsent(text, path)
 	}

@@ -101,7 +101,7 @@ func (n *node) sortedObjects() []*node {
 
 // merger combines the frames of a stream into one non-streaming response, the merged form. Within a delta field, it
 // concatenates strings and extends arrays. Array items with the same index are merged, and other arrays gain any new
-// elements. Every other value replaces the previous one, unless it is empty.
+// elements. Every other value replaces the previous one, unless it is empty or would hide a content filter's finding.
 type merger struct {
 	// protocol is nil outside FamilyLLM, because only LLM streams can be merged.
 	protocol llmProtocol
@@ -115,6 +115,8 @@ type merger struct {
 	// dropsLogProbabilities is true once the merged form has outgrown its limit. isInLogProbabilities is true while a
 	// field of log probabilities is being merged.
 	dropsLogProbabilities, isInLogProbabilities bool
+	// isInFilterResults is true while the results of a content filter are being merged.
+	isInFilterResults bool
 	// err is the first error that stopped the merge.
 	err error
 }
@@ -273,7 +275,7 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 	isZero := value.Raw == `""` || value.Raw == "0"
 	wouldErase := previous != nil && value.Type == gjson.Null
 	wouldReset := isZero && !previous.isNull()
-	if wouldErase || wouldReset {
+	if wouldErase || wouldReset || (m.isInFilterResults && hidesFinding(name, previous, value)) {
 		return
 	}
 	rule := m.protocol.mergeRule(name)
@@ -298,7 +300,10 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 		if !previous.is(nodeObject) {
 			previous = m.set(target, name, nodeObject, "")
 		}
-		m.mergeObject(previous, value, isDelta, depth-1)
+		wasInFilterResults := m.isInFilterResults
+		m.isInFilterResults = wasInFilterResults || isFilterResults(name)
+		m.mergeObject(previous, value, isDelta && !m.isInFilterResults, depth-1)
+		m.isInFilterResults = wasInFilterResults
 	default:
 		m.mergeArray(target, name, value, isDelta, depth-1)
 	}
