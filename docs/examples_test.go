@@ -164,7 +164,7 @@ func TestConfigMapExampleHasValidSettings(t *testing.T) {
 func TestSettingsReferenceHasEveryField(t *testing.T) {
 	// Only a controller has a use for these.
 	settings := []string{"older", "templateID", "sinkRefused", "deniedHeaders", "moreOptOutHeaders", "reservedAttributes"}
-	settings = append(settings, "samplingBySource")
+	settings = append(settings, "samplingBySource", "extendedSources")
 	var loggerFields []string
 	_, section, _ := strings.Cut(readFile(t, "docs/reference/pod.md"), "\n## Settings\n")
 	for _, row := range settingRow.FindAllStringSubmatch(section, -1) {

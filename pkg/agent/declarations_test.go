@@ -45,7 +45,7 @@ func TestSidecarReadsEverySetting(t *testing.T) {
 	// Package agentconfig interprets these for the sidecar.
 	isInterpreted := map[string]bool{
 		"TemplateID": true, "Listing": true, "Older": true, "MoreOptOutHeaders": true, "RedactSources": true,
-		"Sources": true, "SamplingBySource": true,
+		"Sources": true, "ExtendedSources": true, "SamplingBySource": true,
 	}
 	source := readSource(t, "agent")
 	for field := range reflect.TypeFor[agentconfig.Settings]().Fields() {

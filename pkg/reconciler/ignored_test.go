@@ -143,3 +143,13 @@ func TestStatusSaysThatAnEarlierSidecarOmitsBodies(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "iris-00002", "omit all bodies")
 }
+
+func TestStatusNamesTheRevisionThatIgnoresAWildcard(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.forgetSettingsVersion("iris", 2)
+	c.config.Agent.Image = upgradedImage
+	c.patchBinding(bindingName, "spec: {logger: {metadata: [{attribute: a, responseField: results.*.flagged}]}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "whose path has *")
+	c.assertEqual("path", c.pollSettings("iris").Sources["a"].ResponseField, "results.*.flagged")
+}

@@ -54,6 +54,13 @@ func (s *Settings) AddSource(name string, source metadata.Source) {
 	}
 }
 
+// RemoveSource removes one of RequestAttributes.
+func (s *Settings) RemoveSource(name string) {
+	delete(s.Headers, name)
+	delete(s.Fields, name)
+	delete(s.Sources, name)
+}
+
 func put[V any](values *map[string]V, name string, value V) {
 	if *values == nil {
 		*values = make(map[string]V)

@@ -7,6 +7,7 @@ package agentconfig_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,5 +51,34 @@ func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
 	const want = "[attributes from the response, from baggage or with a scale] []"
 	if got := fmt.Sprint(settings.FieldsNewerThan(1), settings.FieldsNewerThan(2)); got != want {
 		t.Errorf("got the ignored fields %s, want %s", got, want)
+	}
+}
+
+func TestEarlierSidecarsSeeNothingOfExtendedSources(t *testing.T) {
+	const sources = "fields: {a: a b, old: a}, sources: {b: {responseField: a.*}, c: {responseField: a/b}, " +
+		"d: {header: X-Compute-Tokens, scale: 1}, older: {responseField: usage.completion_tokens, scale: 2}}"
+	for pseudonym, omitsBodies := range map[string]bool{"old": false, "d": false, "a": true, "b": true} {
+		settings, err := agentconfig.ParseSettings([]byte("{redact: {pseudonyms: [" + pseudonym + "]}, " + sources + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		encoded := string(settings.Marshal())
+		decoded, err := agentconfig.ParseSettings([]byte(encoded))
+		isSame := len(settings.RequestAttributes()) == 6 && slices.Equal(decoded.RequestAttributes(), settings.RequestAttributes())
+		if err != nil || !isSame || decoded.Payload != agentconfig.PayloadAll || string(decoded.Marshal()) != encoded {
+			t.Errorf("got %+v and the error %v from %s", decoded, err, encoded)
+		}
+
+		earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("extendedSources", "x", "Extended", "Y").Replace(encoded)))
+		if got := fmt.Sprint(earlier.RequestAttributes()); err != nil || len(earlier.RequestAttributes()) != 2 {
+			t.Errorf("got %s and the error %v, want old and older", got, err)
+		}
+		ignored := fmt.Sprint(settings.FieldsNewerThan(2))
+		if earlier.Restrictions().OmitsBodies != omitsBodies || strings.Contains(ignored, "omit all bodies") != omitsBodies {
+			t.Errorf("%s: got the payload %s, and the ignored fields %s", pseudonym, earlier.Payload, ignored)
+		}
+		if !strings.Contains(ignored, "whose path has *") || len(settings.FieldsNewerThan(agentconfig.SettingsVersion)) > 0 {
+			t.Errorf("got the ignored fields %s", ignored)
+		}
 	}
 }

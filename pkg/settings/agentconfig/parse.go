@@ -57,6 +57,7 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	fields := fieldDecoder{unknownFields: slices.Clone(s.UnknownFields)}
 	err := fields.decode(&document, reflect.ValueOf(&settings).Elem(), nil)
 	settings.UnknownFields = fields.unknownFields
+	settings.decodeExtendedSources()
 	settings.Sampling.By, settings.SamplingBySource = cmp.Or(settings.SamplingBySource, settings.Sampling.By), ""
 	switch {
 	case fields.hasUnknownRule && settings.allowsBodies():

@@ -41,6 +41,9 @@ type Settings struct {
 	Fields map[string]string `yaml:"fields,omitempty" url:"yes"`
 	// Sources maps the name of an extension attribute to any source. Headers and Fields are short forms of it.
 	Sources map[string]metadata.Source `yaml:"sources,omitempty" url:"yes"`
+	// ExtendedSources has those of Fields and Sources in encoded settings that earlier sidecars must ignore. Only the
+	// control plane sets the field.
+	ExtendedSources map[string]metadata.Source `yaml:"extendedSources,omitempty" url:"no"`
 	// ReservedAttributes names the RequestAttributes for which the others leave metadata.ReservedBytes free. Only
 	// the control plane sets the field.
 	ReservedAttributes []string `yaml:"reservedAttributes,omitempty" url:"no"`
@@ -240,6 +243,7 @@ func (s Settings) Marshal() []byte {
 		s.Payload = PayloadRestricted
 	}
 	s.withholdHeaders()
+	s.encodeExtendedSources()
 	if _, isSource := s.Sources[s.Sampling.By]; isSource {
 		s.Sampling.By, s.SamplingBySource = "", s.Sampling.By
 	}

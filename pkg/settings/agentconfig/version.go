@@ -8,7 +8,7 @@ package agentconfig
 // SettingsVersion identifies the fields that an agent of this release knows. A Revision records it, because the
 // controller cannot ask a sidecar. Raise it for a new field whose absence would change what users rely on, and add the
 // field to Settings.FieldsNewerThan.
-const SettingsVersion = 2
+const SettingsVersion = 3
 
 // PseudonymsVersion is the first SettingsVersion with redact.pseudonyms. An earlier agent omits bodies at that rule.
 const PseudonymsVersion = 2
@@ -26,6 +26,12 @@ func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	}
 	if version < 2 && len(s.Sources) > 0 {
 		fields = append(fields, "attributes from the response, from baggage or with a scale")
+	}
+	if version < 3 && len(s.extendedSources()) > 0 {
+		fields = append(fields, "attributes whose path has *, / or a space, or that count tokens")
+	}
+	if version < 3 && s.pseudonymizesExtendedField() {
+		fields = append(fields, "their pseudonyms, so they omit all bodies")
 	}
 	return fields
 }

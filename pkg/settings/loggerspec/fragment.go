@@ -107,7 +107,12 @@ func applyFragment(
 		}
 	}
 	for _, attribute := range settings.RequestAttributes() {
-		if pattern, isDenied := denied.MatchSource(attribute.Source); isDenied {
+		source := denied.ScaleTokenCount(attribute.Source)
+		if source != attribute.Source {
+			settings.RemoveSource(attribute.Name)
+			settings.AddSource(attribute.Name, source)
+		}
+		if pattern, isDenied := denied.MatchSource(source); isDenied {
 			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", attribute.Key(), pattern))
 		}
 	}

@@ -182,6 +182,7 @@ func (r *resolver) resolveMetadata() {
 func (r *metadataResolver) addTier(entries []metadataEntry) {
 	var shared, others, patterns []metadataEntry
 	for _, entry := range r.claimNames(slices.Clone(entries)) {
+		entry.Source = r.policy.DeniedAnnotations.ScaleTokenCount(entry.Source)
 		isValid := false
 		r.blame(entry, func() { isValid = r.validateEntry(entry) })
 		switch {

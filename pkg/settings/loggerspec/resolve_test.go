@@ -350,6 +350,10 @@ metadata:
 			logger:       `{sampling: {percent: "1", by: a}, metadata: [{attribute: a, baggage: a}]}`,
 			wantSettings: `{sampling: {percent: 1}, samplingBySource: a, sources: {a: {baggage: a}}}`,
 		},
+		"count of tokens": {
+			logger:       `{metadata: [{attribute: a, responseHeader: X-Compute-Tokens}]}`,
+			wantSettings: `{extendedSources: {a: {responseHeader: X-Compute-Tokens, scale: 1}}}`,
+		},
 		"response that is never read": {
 			logger:       `{mode: request, metadata: [{attribute: a, responseHeader: A}]}`,
 			wantSettings: `{mode: request}`,

@@ -43,7 +43,8 @@ var namePattern = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNam
 // maxFieldBytes limits the path of a field.
 const maxFieldBytes = 128
 
-var fieldPattern = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
+// stepPattern matches a step of a path. It has no character that means something to gjson, or needs an escape in JSON.
+var stepPattern = regexp.MustCompile(`^[\w/-]+( +[\w/-]+)*$`)
 
 // Object holds the annotations and labels of the Kubernetes object that attribute values are read from.
 type Object struct {
@@ -94,12 +95,18 @@ func CheckNotReserved(name string) error {
 	return nil
 }
 
-// ValidateField returns an error unless path names a field of a JSON request: at most 128 bytes of names that are
-// separated by dots, and consist of ASCII letters, digits, underscores and hyphens.
-func ValidateField(path string) error {
-	if len(path) > maxFieldBytes || !fieldPattern.MatchString(path) {
-		return fixable.Errorf("invalid field %q", path).WithRemedy("join the names of JSON objects and of their field "+
-			"with dots, as in metadata.feature, in at most %d bytes", maxFieldBytes)
+// validatePath returns an error unless path names a field of a JSON body: at most 128 bytes of names that are separated
+// by dots, and consist of ASCII letters, digits, underscores, hyphens, slashes and inner spaces.
+func validatePath(path string, allowsWildcard bool) error {
+	for step := range strings.SplitSeq(path, ".") {
+		switch {
+		case step == "*" && !allowsWildcard:
+			return fixable.Errorf("invalid field %q: only a responseField can have the step *", path).
+				WithRemedy("select one element by its index, as in instances.0.country")
+		case len(path) > maxFieldBytes, step != "*" && !stepPattern.MatchString(step):
+			return fixable.Errorf("invalid field %q", path).WithRemedy("join the names of JSON objects and of their field "+
+				"with dots, as in metadata.feature, in at most %d bytes", maxFieldBytes)
+		}
 	}
 	return nil
 }

@@ -6,7 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package metadata
 
 import (
+	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
@@ -49,17 +51,50 @@ func (d Denylist) Match(key string) (pattern string, denied bool) {
 	return "", false
 }
 
-// MatchSource is Match for the key of a source. A denied baggage header also denies its members.
+// MatchSource is Match for the key of a source. A denied baggage header also denies its members, and a denied element
+// the wildcard that stands for it. *token* spares a source that [Source.CountsTokens].
 func (d Denylist) MatchSource(source Source) (pattern string, denied bool) {
-	if pattern, denied = d.Match(source.Key()); !denied && source.Baggage != "" {
-		return d.Match(BaggageHeader)
+	keys := []string{source.Key(), pathSeparators.ReplaceAllString(source.Path(), "_")}
+	if source.Baggage != "" {
+		keys[1] = BaggageHeader
 	}
-	return pattern, denied
+	for _, pattern := range d {
+		if pattern == tokenPattern && source.CountsTokens() {
+			continue
+		}
+		if slices.ContainsFunc(keys, func(key string) bool { return key != "" && deniesKey(pattern, key, source) }) {
+			return pattern, true
+		}
+	}
+	return "", false
+}
+
+func deniesKey(pattern, key string, source Source) bool {
+	if strings.Contains(source.ResponseField, "*") { // Treat all indexes alike.
+		pattern = listIndex.ReplaceAllString(pattern, "0")
+		key = listIndex.ReplaceAllString(strings.ReplaceAll(key, "*", "0"), "0")
+	}
+	_, denied := Denylist{pattern}.Match(key)
+	return denied
+}
+
+// ScaleTokenCount returns source with the scale 1, if only that spares it from the list. Then only numbers pass.
+func (d Denylist) ScaleTokenCount(source Source) Source {
+	scaled := source
+	scaled.Scale = cmp.Or(source.Scale, 1)
+	_, isDenied := d.MatchSource(source)
+	if _, staysDenied := d.MatchSource(scaled); isDenied && !staysDenied {
+		return scaled
+	}
+	return source
 }
 
 const tokenPattern = "*token*"
 
 var (
+	// pathSeparators matches what no pattern spells between the words of a field, as in "api key".
+	pathSeparators = regexp.MustCompile(`[ /]+`)
+	listIndex      = regexp.MustCompile(`\b\d+\b`)
 	// wordBoundary matches what separates the words of a name, as in max_tokens and maxTokens.
 	wordBoundary = regexp.MustCompile(`[^a-zA-Z0-9]+|([a-z])([A-Z])`)
 	// llmTokens matches the words that count or make the tokens of an LLM, in lower case and separated by spaces.

@@ -81,6 +81,12 @@ func (s Source) IsResponse() bool {
 	return s.ResponseHeader != "" || s.ResponseField != ""
 }
 
+// CountsTokens reports whether only its scale tells s from a secret token, as for the header X-Compute-Tokens.
+func (s Source) CountsTokens() bool {
+	isPlural := strings.HasSuffix(strings.ToLower(s.Key()), "tokens")
+	return s.Scale != 0 && s.Baggage == "" && isPlural && mayNameSecretToken(s.Key())
+}
+
 // Validate returns an error unless s has one key that can be the source of an attribute.
 func (s Source) Validate() error {
 	switch header := strings.ToLower(s.ResponseHeader); {
@@ -93,7 +99,7 @@ func (s Source) Validate() error {
 		return fixable.Errorf("baggage key %q is malformed or names a credential", s.Baggage).
 			WithRemedy("use the key of one member, such as tenant or user.id")
 	case s.Path() != "":
-		return ValidateField(s.Path())
+		return validatePath(s.Path(), s.ResponseField != "")
 	case header == "grpc-message" || header == "grpc-status-details-bin":
 		return fixable.Errorf("%s may quote the request, so it is logged as a body", header).
 			WithRemedy("filter on the attribute grpcstatus")
@@ -113,6 +119,12 @@ func BaggageValue(baggage, key string) (value string, isValid bool) {
 	}
 	value, err := url.PathUnescape(value)
 	return toValidUTF8(value), err == nil
+}
+
+// IsNumber reports whether [Scale] can read a value.
+func IsNumber(value string) bool {
+	_, err := strconv.ParseFloat(value, 64)
+	return err == nil
 }
 
 // Scale multiplies a decimal number, and rounds it half away from zero. ok is false unless that gives a 32-bit integer.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package metadata_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -61,5 +62,57 @@ func TestDeniedBaggageHeaderDeniesItsMembers(t *testing.T) {
 	}
 	if _, isDenied := denied.MatchSource(metadata.Source{Header: "tenant"}); isDenied {
 		t.Error("another header is denied")
+	}
+}
+
+func TestStepsOfAPath(t *testing.T) {
+	for path, want := range map[string]string{
+		"self-harm/intent.hate speech": "field responseField", "a.*.b": "responseField", "*.*": "responseField",
+		"a*": "", "a.**": "", "a. b": "", "a .b": "", "a\tb": "", "a..b": "", "a?": "", "a|b": "", "a.#": "", `a"`: "", "a+b": "",
+	} {
+		var got []string
+		for _, source := range []metadata.Source{{Field: path}, {ResponseField: path}} {
+			if source.Validate() == nil {
+				got = append(got, source.Kinds()...)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q: got valid as %v, want %q", path, got, want)
+		}
+	}
+}
+
+func TestDeniedPaths(t *testing.T) {
+	denylist := append(metadata.DefaultDenylist(), "results.3.pay", "*.12.tax", "*v1*")
+	for path, want := range map[string]bool{
+		"results.*.pay": true, "a.*.tax": true, "*.*.tax": true, "api key": true, "a.*.access/key": true,
+		"results.2.pay": false, "results.*.payer": false, "a.*.v2": false, "hate speech": false,
+	} {
+		if pattern, got := denylist.MatchSource(metadata.Source{ResponseField: path}); got != want {
+			t.Errorf("%s: got denied=%t by %q", path, got, pattern)
+		}
+	}
+}
+
+func TestCountOfTokensGetsAScale(t *testing.T) {
+	const denied = -1
+	denylist := metadata.DefaultDenylist()
+	for source, want := range map[metadata.Source]int32{
+		{ResponseHeader: "X-Compute-Tokens"}: 1, {Header: "x-refresh-tokens"}: 1, {Field: "usage.audioTokens"}: 1,
+		{ResponseField: "usage.audio_tokens", Scale: 10}: 10, {Field: "max_tokens"}: 0, {Header: "X-Tenant"}: 0,
+		{Header: "X-Secret-Tokens"}: denied, {Header: "X-Token", Scale: 1}: denied, {Field: "tokens.0"}: denied,
+		{Baggage: "audio_tokens", Scale: 1}: denied,
+	} {
+		scaled := denylist.ScaleTokenCount(source)
+		got := scaled.Scale
+		if _, isDenied := denylist.MatchSource(scaled); isDenied {
+			got = denied
+		}
+		if got != want {
+			t.Errorf("%+v: got %d, want %d", source, got, want)
+		}
+	}
+	if got := (metadata.Denylist{"*secret*"}).ScaleTokenCount(metadata.Source{Header: "X-Compute-Tokens"}); got.Scale != 0 {
+		t.Errorf("got %+v from a list without *token*", got)
 	}
 }
