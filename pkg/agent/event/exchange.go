@@ -80,8 +80,7 @@ type Exchange struct {
 	omittedAttributes []string
 	// bodyAttributes has "&name=path" for those of requestAttributes that come from a field.
 	bodyAttributes string
-	// responseFields and responseHeaders are what the response has for attributes, which take responseValueBytes.
-	responseFields     payload.FieldValues
+	// responseHeaders are those for attributes. All attributes from the response take responseValueBytes.
 	responseHeaders    map[string]string
 	responseValueBytes int
 	// remainingBytes is what requestAttributes leave of the metadata size limit.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,12 +71,48 @@ func (b *Builder) withResponseAttributes(exchange *Exchange) *Exchange {
 	for _, source := range b.responseAttributes {
 		value, isRead := x.responseHeaders[source.ResponseHeader], true
 		if source.ResponseField != "" {
-			value, isRead = x.responseFields[source.ResponseField]
+			value, isRead = b.summarizeField(&x, source.ResponseField)
 		}
 		b.addAttribute(&x, source, value, isRead)
 	}
 	exchange.responseValueBytes = exchange.remainingBytes - x.remainingBytes
 	return &x
+}
+
+// summarizeField returns the attribute for a field of the response, which is empty if any of its values is denied.
+func (b *Builder) summarizeField(x *Exchange, path string) (value string, isRead bool) {
+	field, isRead := x.redactedRequest.responseFields[path]
+	value, isSummarized := payload.Summarize(path, field)
+	if isSummarized && value != field && payload.AnyValue(path, field, b.isDenied) {
+		value = ""
+	}
+	return value, isRead && isSummarized
+}
+
+// responseField returns the field of a response that an attribute of e summarizes, or an empty string if that is unknown.
+func (r *redactedRequest) responseField(e *Event, path string) string {
+	if field, isKnown := r.responseFields[path]; isKnown {
+		return field
+	}
+	return payload.ReadField(e.Data(), path)
+}
+
+// observeUnsentBody is observeFields for a body that no event will carry, so that its attributes are the same.
+// specific has the attributes by which redaction detects the protocol.
+func (b *Builder) observeUnsentBody(exchange *Exchange, kind string, c content, body *Body, specific []Attribute) {
+	if c.merged != nil {
+		c.data, c.contentType = c.merged, contentTypeJSON
+	}
+	x := *exchange
+	x.Sampled = true
+	e := b.build(&x, kind, x.ReceivedAt, &c, specific)
+	source := b.redactionSource(e, kind)
+	source.Reserve = reserveBeside(e, body)
+	// After an error there is no data, so a field that a rule might name stays masked.
+	redacted, _ := b.redactor.Body(e.Subject(), source, int(b.settings.LargestBody()))
+	observed := redactedRequest{isMasked: exchange.redactedRequest.isMasked}
+	b.observeFields(e, kind, redacted.Data, &observed)
+	exchange.redactedRequest.isMasked = observed.isMasked
 }
 
 // addAttribute skips an empty or denied value, and lists one as omitted if it is unread, invalid or too large.
@@ -84,16 +121,19 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.RequestAttribute,
 	if isValid && (value == "" || b.isDenied(value)) {
 		return
 	}
-	// A value that redaction will replace stays as it is, because no pattern would match it after scaling.
-	if isValid && source.Scale != 0 && (source.Path() == "" || b.redactor.Field(source.Path(), value) == value) {
-		value, isValid = metadata.Scale(value, source.Scale)
+	if isValid && source.Scale != 0 {
+		// A number that redaction will replace stays as it is, because no pattern would match it after scaling.
+		isRedacted := source.Path() != "" && b.redactor.Field(source.Path(), value) != value
+		if !isRedacted || !metadata.IsNumber(value) {
+			value, isValid = metadata.Scale(value, source.Scale)
+		}
 	}
 
-	var entry string // A valid name or path needs no escapes.
+	var entry string // A valid name needs no escapes.
 	if source.Field != "" {
-		entry = "&" + source.Name + "=" + source.Field
+		entry = "&" + source.Name + "=" + url.QueryEscape(source.Field)
 	} else if source.ResponseField != "" {
-		entry = "&" + source.Name + "=" + cloudevent.ResponseFieldPrefix + source.ResponseField
+		entry = "&" + source.Name + "=" + cloudevent.ResponseFieldPrefix + url.QueryEscape(source.ResponseField)
 	}
 	size := metadata.Size(source.Name, value) + len(entry)
 	if !isValid || size > x.remainingBytes-b.bytesToLeave(source) {

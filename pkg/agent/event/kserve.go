@@ -83,7 +83,7 @@ func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Excha
 func kserveHeaders(settings agentconfig.Settings) []string {
 	names := slices.Clone(settings.KServeHeaders)
 	for _, attribute := range settings.RequestAttributes() {
-		if attribute.Header != "" {
+		if attribute.Header != "" && !attribute.CountsTokens() { // Only its scale keeps a secret out.
 			names = append(names, attribute.Header)
 		}
 	}

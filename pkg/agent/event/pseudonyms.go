@@ -67,10 +67,16 @@ func (b *Builder) pseudonymize(
 	fields, kept := bodyFields(e), attributes[:0]
 	for _, attribute := range attributes {
 		name, value := attribute.Name, attribute.Value
+		path, isFromResponse := strings.CutPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix)
+		if payload.HasWildcard(path) && b.pseudonymizer.Covers(name, path) { // Its pseudonym would name nobody.
+			omitted, changed = append(omitted, name), append(changed, name)
+			continue
+		}
 		if name == cloudevent.KServeMetadata {
 			value = b.withoutPseudonymizedHeaders(value)
+		} else if isFromResponse {
+			value = b.pseudonymizer.ResponseField(name, path, value, request.responseField(e, path))
 		} else if isFixed := value == b.settings.Metadata[name]; !isFixed {
-			path := strings.TrimPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix)
 			value = b.pseudonymizer.Attribute(payload.StandsFor(name), cmp.Or(path, bodyTexts[name]), value)
 		}
 		if value != attribute.Value {

@@ -73,10 +73,11 @@ func IsUsage(e *Event) bool {
 // ReadForUsage takes the place of Request or Response for a body that has no event of its own. response is nil for a
 // request.
 func (b *Builder) ReadForUsage(exchange *Exchange, body *Body, response *Response) {
+	const isSent = false
 	if response == nil {
-		b.readRequest(exchange, body)
+		b.readRequest(exchange, body, isSent)
 	} else {
-		b.readResponse(exchange, response)
+		b.readResponse(exchange, response, isSent)
 	}
 }
 

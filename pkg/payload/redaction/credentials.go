@@ -72,16 +72,21 @@ func (r *Redactor) maskCredentials(source rewrite.Source) (payload.Body, error) 
 	return masked, err
 }
 
-// maskField returns what the default masking leaves of a string at a path of fields, such as extra_body.api_key.
-func (r *Redactor) maskField(path, value string) string {
-	var before, after string
+// enclose returns the JSON that surrounds a value at a path of fields.
+func enclose(path string) (before, after string) {
 	for _, name := range slices.Backward(strings.Split(path, ".")) {
-		if strings.Trim(name, "0123456789") == "" {
+		if payload.IsIndex(name) {
 			before, after = "["+before, after+"]"
 		} else {
 			before, after = `{"`+name+`":`+before, after+"}" // A valid path needs no escapes.
 		}
 	}
+	return before, after
+}
+
+// maskField returns what the default masking leaves of a string at a path of fields, such as extra_body.api_key.
+func (r *Redactor) maskField(path, value string) string {
+	before, after := enclose(path)
 	document := append(jsonview.AppendQuoted([]byte(before), value), after...)
 	masked, _ := r.maskCredentials(rewrite.Source{Body: payload.Body{Data: document}, IsRequest: true})
 	if bytes.Equal(masked.Data, document) {

@@ -146,7 +146,7 @@ func (p *Pseudonymizer) Attribute(name, path, value string) string {
 	switch isPart := field.kind == sessionWrapper || field.kind == baggageField; {
 	case isReplaced && name == cloudevent.UserID && !isPart: // Subscribers normalize no other attribute.
 		return p.replaceField(field, value)
-	case isReplaced && !isPart, slices.Contains(p.attributes, name):
+	case isReplaced && !isPart, p.Covers(name, path):
 		return p.replace(value)
 	case copied != "" && !isNested && p.ids.mayEqual(rewrite.Value{Text: value, IsString: true}):
 		return p.replaceField(p.fields[copied], value)

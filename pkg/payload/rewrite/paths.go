@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
-	"cmp"
 	"encoding/binary"
 	"net/url"
 	"strconv"
@@ -121,7 +120,7 @@ func (r *pathReader) read(data []byte) []edit {
 			r.readForm(e, paths, kind)
 		}
 	}
-	return merge(e.edits)
+	return merge(e.edits) // Two paths can select one value.
 }
 
 func (r *pathReader) readDocuments(e *editor, start, end int, kind bodyparse.Kind) {
@@ -178,7 +177,8 @@ func (r *pathReader) walk(e *editor, value jsonview.Value, at *Paths) {
 		}
 	}
 	for i, element := range value.Elements() {
-		r.walk(e, element, cmp.Or(at.children[strconv.Itoa(i)], at.children["*"]))
+		r.walk(e, element, at.children[strconv.Itoa(i)])
+		r.walk(e, element, at.children[payload.Wildcard])
 	}
 }
 

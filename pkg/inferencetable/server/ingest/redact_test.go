@@ -275,3 +275,21 @@ func TestAttributesFromTheResponse(t *testing.T) {
 		}
 	}
 }
+
+func TestRulesSeeAnAnswerAsItWas(t *testing.T) {
+	const body = `{"text":"name,salary\nada,71234","label":"unsafe\nS1","list":[{"a":"x"},{"a":"salary: 71234"}]}`
+	attributes := []string{
+		"text", "name,salary ada,71234", "label", "unsafe S1", "list", "salary: 71234 x",
+		"bodyattributes", "text=~response.text&label=~response.label&list=~response.list.%2A.a",
+	}
+	for body, want := range map[string]string{body: "name,salary ada,***|unsafe S1|***", "": "***|unsafe S1|***"} {
+		response := newEvent(table.KindResponse, 1, "/predict", body, attributes...)
+		if body == "" {
+			response.SetExtension("omitted", "sampling")
+		}
+		got := newFixture(t, redacting("salary")).row(newEvent(table.KindRequest, 1, "/predict", "{}"), response).Metadata
+		if got["text"]+"|"+got["label"]+"|"+got["list"] != want {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+}
