@@ -106,6 +106,7 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 	// The Helm chart's Triggers choose a table server by this attribute. If a subscriber copies it into its reply, such
 	// as a score, the reply reaches the server that stores the exchange.
 	attributes[cloudevent.AgentInstance] = r.AgentInstance
+	attributes[cloudevent.OmittedAttributes] = r.Metadata[cloudevent.OmittedAttributes]
 	if r.Status != 0 {
 		attributes[cloudevent.StatusCode] = strconv.FormatInt(r.Status, 10)
 	}

@@ -178,7 +178,7 @@ func TestEvent(t *testing.T) {
 		Namespace: "shop", Service: "chat", Source: "chat-predictor", Component: "predictor", Revision: "chat-00001",
 		CorrelationID: "c1", AgentInstance: "a1", Status: 200,
 		Request: `{"q":"<b>"}`, Response: `{}`, Input: "in", Output: "out",
-		Metadata: map[string]string{"team": "東京", "header.x_tenant": "acme", "namespace": "other"},
+		Metadata: map[string]string{"team": "東京", "header.x_tenant": "acme", "namespace": "other", "omittedattributes": "a,b"},
 	}
 	x := want
 	x.SearchText = "decoded"
@@ -189,7 +189,7 @@ func TestEvent(t *testing.T) {
 	}
 	wantAttributes := map[string]any{
 		"namespace": "shop", "inferenceservicename": "chat", "component": "predictor", "revision": "chat-00001",
-		"correlationid": "c1", "agentinstance": "a1", "statuscode": "200",
+		"correlationid": "c1", "agentinstance": "a1", "statuscode": "200", "omittedattributes": "a,b",
 		"team": "東京", "encodedattributes": "team=%E6%9D%B1%E4%BA%AC",
 	}
 	if diff := cmp.Diff(wantAttributes, event.Extensions()); diff != "" {
