@@ -99,6 +99,9 @@ func newPipeline(ctx context.Context, topology *topology, options Options) (*pip
 // builtinTriggers subscribes the event printer and the inference table to every Broker.
 func (p *pipeline) builtinTriggers() []broker.Trigger {
 	printEvent := func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+		if p.options.Once || p.options.JSON {
+			p.printer.warnOfMissingFields(event)
+		}
 		if p.options.Once && !p.options.JSON {
 			p.deliveries.record(noTrigger, event)
 			return nil, nil

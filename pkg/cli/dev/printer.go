@@ -194,6 +194,7 @@ func (p *eventPrinter) printExchange(x exchange) {
 	unsplitReason := extension(x.lastEvent(), cloudevent.Unsplit)
 	addRow("warning", table.ExplainUnsplit(unsplitReason))
 	addRow("metadata", formatMetadata(x.lastEvent()))
+	addRow("missing", formatMissingFields(x.model, x.lastEvent()))
 	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
 
 	style := terminal.Bold
@@ -347,6 +348,28 @@ func formatMetadata(event *cloudevents.Event) string {
 		pairs = append(pairs, name+"="+value)
 	}
 	return strings.Join(pairs, ", ")
+}
+
+// formatMissingFields names each responseField of a model that gave no attribute to a response event.
+func formatMissingFields(m *model, event *cloudevents.Event) string {
+	if m == nil || eventKind(event) != cloudevent.KindResponse {
+		return ""
+	}
+	var missing []string
+	for _, attribute := range m.Settings.RequestAttributes() {
+		if attribute.ResponseField != "" && extension(event, attribute.Name) == "" {
+			missing = append(missing, attribute.Name+" (responseField: "+attribute.ResponseField+")")
+		}
+	}
+	return strings.Join(missing, ", ")
+}
+
+// warnOfMissingFields takes the place of the row "missing" if no summaries are printed.
+func (p *eventPrinter) warnOfMissingFields(event *cloudevents.Event) {
+	m := p.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
+	if missing := formatMissingFields(m, event); missing != "" {
+		fmt.Fprintf(p.options.Stderr, "Warning: an answer of %s lacks %s\n", m.Name, missing)
+	}
 }
 
 // compactJSON removes insignificant whitespace from a JSON body. It returns any other body unchanged.
