@@ -27,8 +27,8 @@ import (
 var exampleEvents = map[string]string{
 	"request":              "team=ai-platform",
 	"request/omitted":      "team=ai-platform omitted=size",
-	"response":             "team=ai-platform statuscode=200 durationms=17 permille=90",
-	"response/slow":        "team=ai-platform statuscode=200 durationms=10000 permille=1000",
+	"response":             "team=ai-platform statuscode=200 durationms=17 permille=90 verdict=safe",
+	"response/slow":        "team=ai-platform statuscode=200 durationms=10000 permille=1000 verdict=unsafe",
 	"response/llm":         "team=ai-platform statuscode=200 durationms=900 genaiinputtokens=9 genaioutputtokens=2000",
 	"response/other-team":  "team=fraud-detection statuscode=200 durationms=10000",
 	"failure/500":          "team=ai-platform statuscode=500 durationms=17",
@@ -65,6 +65,7 @@ func TestExampleFilters(t *testing.T) {
 		"brokers.md my-function":              {"response", "response/slow", "response/llm", "response/other-team"},
 		"language-models.md billing":          {"usage", "usage/hosted", "usage/refused"},
 		"answers.md review":                   {"response/slow"},
+		"answers.md EXISTS verdict":           {"response/slow"},
 		"drift.md ai-platform-drift":          {"drift"},
 		"trigger.yaml ai-platform-drift":      {"drift"},
 		"trigger.yaml sidenote-table":         allBut(),
