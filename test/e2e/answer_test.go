@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
@@ -82,4 +83,90 @@ func TestTriggerRoutesOnTheAnswer(t *testing.T) {
 		assertAttributes(t, event, map[string]string{"verdict": "checked", "format": "application/json"})
 	}
 	in.model.assertRevisionCount(1)
+}
+
+// TestTriggerRoutesOnGuardrails lets the model echo answers in Llama Guard's format, and batches in that of OpenAI's
+// moderation. One Trigger must get exactly the unsafe answers, and another exactly the flagged batches.
+func TestTriggerRoutesOnGuardrails(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	in.subscribe("unsafe", `cesql: "verdict LIKE 'unsafe%'"`)
+	in.subscribe("flagged", `cesql: "flagged = 'true'"`)
+	in.kubectl("patch", "loggerbinding/payloads", "--type=merge", `--patch={"spec": {"logger": {"metadata": [
+		{"attribute": "verdict", "responseField": "choices.0.message.content"},
+		{"attribute": "flagged", "responseField": "results.*.flagged"},
+		{"attribute": "intent", "responseField": "results.*.category_scores.self-harm/intent", "scale": 1000}
+	]}}}`)
+	awaitTriggers := func() {
+		sendUnsafe := func() string { return in.model.echo(llamaGuardAnswer("unsafe")) }
+		in.model.sendUntilReceived("unsafe", []string{"response"}, sendUnsafe)
+		in.model.sendUntilReceived("flagged", []string{"response"}, func() string { return in.model.echo(moderationAnswer(0.9)) })
+		in.model.sendUntilReceived("risk", []string{"request", "response"}, sendUnsafe)
+	}
+	awaitTriggers()
+
+	// want has the value of an attribute by Trigger and request ID.
+	want := map[string]map[string]string{"unsafe": {}, "flagged": {}}
+	var requestIDs []string
+	for _, answer := range []struct{ body, trigger, value string }{
+		{body: llamaGuardAnswer("\n\nunsafe\nS1"), trigger: "unsafe", value: "unsafe S1"},
+		{body: llamaGuardAnswer("unsafe\nS2,S10\n"), trigger: "unsafe", value: "unsafe S2,S10"},
+		{body: llamaGuardAnswer("\n\nsafe")},
+		{body: llamaGuardAnswer("safe\nnot unsafe")},
+		{body: moderationAnswer(0.91), trigger: "flagged", value: "910"},
+		{body: moderationAnswer(0.02, 0.75, 0.1), trigger: "flagged", value: "750"},
+		{body: moderationAnswer(0.02, 0.6, 0.99), trigger: "flagged", value: "990"},
+		{body: moderationAnswer(0.02, 0.4)},
+		{body: moderationAnswer()},
+	} {
+		id := in.model.echo(answer.body)
+		requestIDs = append(requestIDs, id)
+		if answer.trigger != "" {
+			want[answer.trigger][id] = answer.value
+		}
+	}
+
+	// The Trigger "risk" gets every event, so it shows that the Broker has had those that the others must skip.
+	in.waitFor("every event at the Broker", func() error {
+		return in.expectEvents("risk", []string{"request", "response"}, requestIDs)
+	})
+	awaitTriggers()
+
+	for trigger, attribute := range map[string]string{"unsafe": "verdict", "flagged": "intent"} {
+		var events []agenttest.Event
+		in.waitFor("exactly the "+trigger+" answers", func() error {
+			events = in.receivedEvents(trigger)
+			got := make(map[string]string)
+			for _, event := range events {
+				if id := event.Attribute("requestid"); slices.Contains(requestIDs, id) {
+					got[id] = event.Attribute(attribute)
+				}
+			}
+			if !maps.Equal(got, want[trigger]) {
+				return fmt.Errorf("got %v, want %v", got, want[trigger])
+			}
+			return nil
+		})
+		for _, event := range events {
+			if event.Kind() != "response" {
+				t.Errorf("%s: got %v, want only responses", trigger, event)
+			}
+		}
+	}
+	in.model.assertRevisionCount(1)
+}
+
+func llamaGuardAnswer(content string) string {
+	return fmt.Sprintf(`{"id":"chatcmpl-1","object":"chat.completion","model":"llama-guard",`+
+		`"choices":[{"index":0,"message":{"role":"assistant","content":%q},"finish_reason":"stop"}]}`, content)
+}
+
+// moderationAnswer has one result for each score, which is flagged above 0.5.
+func moderationAnswer(scores ...float64) string {
+	var results []string
+	for _, score := range scores {
+		results = append(results, fmt.Sprintf(`{"flagged":%[1]t,"categories":{"self-harm/intent":%[1]t},`+
+			`"category_scores":{"self-harm/intent":%[2]v}}`, score > 0.5, score))
+	}
+	return `{"id":"modr-1","model":"moderation","results":[` + strings.Join(results, ",") + `]}`
 }
