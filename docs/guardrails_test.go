@@ -79,7 +79,7 @@ func TestGuardrails(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row[1], func(t *testing.T) {
 			settings, err := agentconfig.ParseSettings(fmt.Appendf(nil, "{payload: All, maxPayloadBytes: 9999, service: m, "+
-				"sources: {verdict: {responseField: %q, %s}}}", row[2], row[3]))
+				"sources: {verdict: {responseField: %s, %s}}}", row[2], row[3]))
 			if err != nil {
 				t.Fatal(err)
 			}

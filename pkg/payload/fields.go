@@ -56,9 +56,13 @@ func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 	return values
 }
 
-// ReadField returns the entry of [ReadPartialFields] for one path, or an empty string.
+// ReadField returns the entry of [FieldValues] for one path in a body that may be partial, or an empty string.
 func ReadField(body []byte, path string) string {
-	return ReadPartialFields(body, []string{path})[path]
+	field, isRead := ReadPartialFields(body, []string{path})[path]
+	if !isRead && HasWildcard(path) { // In a whole body, an empty element has not been emptied.
+		return ReadFields(body, []string{path})[path]
+	}
+	return field
 }
 
 func readField(text, path string, isPartial bool) (value string, isRead bool) {

@@ -47,6 +47,8 @@ func TestRulesSeeAnAnswerAsItWas(t *testing.T) {
 		"named list":          {salary, "salary.*.b", `{"salary":[{"b":71234}]}`, "***", ""},
 		"one string":          {pay, "a.*.b", `{"a":[{"b":"x"},{"b":"71234"}]}`, "***", ""},
 		"one credential":      {"", "a.*.b", `{"a":[{"b":"x"},{"b":"{\"password\":\"x71234\"}"}]}`, "***", ""},
+		"named credential":    {"", "a.*.value", `{"a":[{"name":"password","value":"x71234"},{}]}`, "***", ""},
+		"empty element":       {salary, "a.*.value", `{"a":[{"name":"age","value":51},{}]}`, "51", ""},
 		"one tensor":          {salary, "outputs.*.data.*", tensors, "***", ""},
 		"another tensor":      {salary, "outputs.0.data.*", tensors, "99999", ""},
 		"log probabilities":   {salary, "logprobs.*.text", `{"logprobs":[{"text":"71234"}]}`, "***", ""},
