@@ -83,13 +83,15 @@ func (b *Builder) withResponseAttributes(exchange *Exchange) *Exchange {
 func (b *Builder) summarizeField(x *Exchange, path string) (value string, isRead bool) {
 	field, isRead := x.redactedRequest.responseFields[path]
 	value, isSummarized := payload.Summarize(path, field)
-	if isSummarized && value != field && payload.AnyValue(path, field, b.isDenied) {
+	// No default pattern matches a number, and trying them would cost more than reading the list.
+	isNeverDenied := len(b.settings.DeniedValues) == 0 && metadata.IsNumber(value)
+	if isSummarized && value != field && !isNeverDenied && payload.AnyValue(path, field, b.isDenied) {
 		value = ""
 	}
 	return value, isRead && isSummarized
 }
 
-// responseField returns the field of a response that an attribute of e summarizes, or an empty string if that is unknown.
+// responseField returns the field of a response that an attribute of e summarizes, or "" if that is unknown.
 func (r *redactedRequest) responseField(e *Event, path string) string {
 	if field, isKnown := r.responseFields[path]; isKnown {
 		return field

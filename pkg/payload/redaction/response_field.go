@@ -13,16 +13,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
-// ResponseField is [Redactor.Field] for an attribute from a response, which [payload.Summarize] has made of a field. The
-// rules judge that field, because they can depend on its lines and its elements. field is empty if it is unknown.
+// ResponseField is [Redactor.Field] for an attribute from a response, which [payload.Summarize] has made of a field.
+// The rules judge that field, because they can depend on its lines and elements. field is empty if it is unknown.
 func (r *Redactor) ResponseField(path, value, field string) string {
-	summary, _ := payload.Summarize(path, field)
-	if summary == value && !payload.HasWildcard(path) {
+	if !payload.HasWildcard(path) && payload.OneLine(field) == value {
 		return payload.OneLine(r.Field(path, field))
 	}
 	redacted := r.Field(path, value)
 	isListCovered := payload.HasWildcard(path) && (redacted != value || r.coversList(path, field))
-	if isListCovered || (summary != value && r.mayCoverPart(path, redacted)) {
+	if isListCovered || r.mayCoverPart(path, redacted, field) {
 		return payload.Mask
 	}
 	return redacted
@@ -40,8 +39,12 @@ func (r *Redactor) coversList(path, list string) bool {
 }
 
 // mayCoverPart reports whether a rule might apply to a value if its spaces stand for line breaks, or separate elements.
-func (r *Redactor) mayCoverPart(path, value string) bool {
+// It is false if field is known, because the rules have judged that.
+func (r *Redactor) mayCoverPart(path, value, field string) bool {
 	if !r.HasRules() || !strings.Contains(value, " ") {
+		return false
+	}
+	if summary, _ := payload.Summarize(path, field); summary == value {
 		return false
 	}
 	isCovered := func(part string) bool { return r.Field(path, part) != part }
