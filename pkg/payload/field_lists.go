@@ -134,8 +134,5 @@ func Summarize(path, field string) (summary string, ok bool) {
 // OneLine trims a text, and replaces each run of line breaks and tabs by one space.
 func OneLine(text string) string {
 	isBreak := func(r rune) bool { return (r >= '\t' && r <= '\r') || r == '\u0085' || r == '\u2028' || r == '\u2029' }
-	if text = strings.TrimSpace(text); !strings.ContainsFunc(text, isBreak) {
-		return text
-	}
-	return strings.Join(strings.FieldsFunc(text, isBreak), " ")
+	return strings.Join(strings.FieldsFunc(strings.TrimSpace(text), isBreak), " ")
 }

@@ -115,7 +115,7 @@ type merger struct {
 	// dropsLogProbabilities is true once the merged form has outgrown its limit. isInLogProbabilities is true while a
 	// field of log probabilities is being merged.
 	dropsLogProbabilities, isInLogProbabilities bool
-	// isInFilterResults is true while the results of a content filter are being merged.
+	// isInFilterResults is true within the results of Azure's content filter, which rate only their frame's range.
 	isInFilterResults bool
 	// err is the first error that stopped the merge.
 	err error
@@ -301,12 +301,23 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 			previous = m.set(target, name, nodeObject, "")
 		}
 		wasInFilterResults := m.isInFilterResults
-		m.isInFilterResults = wasInFilterResults || isFilterResults(name)
+		m.isInFilterResults = wasInFilterResults || name == "content_filter_results" || name == "content_filter_result"
 		m.mergeObject(previous, value, isDelta && !m.isInFilterResults, depth-1)
 		m.isInFilterResults = wasInFilterResults
 	default:
 		m.mergeArray(target, name, value, isDelta, depth-1)
 	}
+}
+
+// severityRanks orders the severities. An unknown one has the rank 0, so that it counts as a finding.
+var severityRanks = map[string]int{"safe": -1, "low": 1, "medium": 2, "high": 3}
+
+// hidesFinding reports whether a value within a content filter's results is milder than the one that it would replace.
+func hidesFinding(name string, previous *node, value gjson.Result) bool {
+	if name == "severity" && previous.stringValue() != "" {
+		return severityRanks[value.Str] < severityRanks[previous.text()]
+	}
+	return previous.is(nodeRaw) && previous.text() == "true"
 }
 
 // mergeLogProbabilities is mergeField for a field that the merged form keeps only as long as it fits.
