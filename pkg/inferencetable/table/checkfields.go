@@ -45,6 +45,10 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	err = checkAttributes(ctx, querier, wholeTable, names)
 	if unknown, isUnknown := errors.AsType[*UnknownFieldError](err); isUnknown && isTextField(unknown.Name) {
 		unknown.Similar = suggestTextCondition(filter, unknown.Name)
+	} else if isUnknown {
+		unknown.isOrdered = slices.ContainsFunc(filter.AllConditions(), func(c Comparison) bool {
+			return c.OrdersAttribute() && c.ParsedField().MetadataKey == unknown.Name
+		})
 	}
 	return err
 }
@@ -127,6 +131,8 @@ type UnknownFieldError struct {
 	// Similar is the field or the condition that was probably meant, or empty.
 	Similar string
 	listed  []string
+	// isOrdered is true if the field was compared with a number, as users try with a model's feature.
+	isOrdered bool
 }
 
 func (e *UnknownFieldError) Error() string {
@@ -135,6 +141,9 @@ func (e *UnknownFieldError) Error() string {
 		return fmt.Sprintf("unknown score %.100q: no request has a score yet", e.Name)
 	case IsScore(e.listed[0]):
 		return fmt.Sprintf("unknown score %.100q: use %s", e.Name, listChoices(e.listed))
+	case e.isOrdered && e.Similar == "":
+		return fmt.Sprintf("unknown column or attribute %.100q: use %s. To select by a feature or a prediction, write "+
+			"the rows with sidenote export --format rows, and query that file", e.Name, listChoices(e.listed))
 	}
 	return fmt.Sprintf("unknown column or attribute %.100q: use %s", e.Name, cmp.Or(e.Similar, listChoices(e.listed)))
 }

@@ -39,3 +39,15 @@ func TestCheckFields(t *testing.T) {
 		}
 	}
 }
+
+func TestComparisonOfAnUnknownName(t *testing.T) {
+	engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{{Metadata: map[string]string{"permille": "90"}}}))
+	for name, want := range map[string]string{
+		"duration": "use duration_ms", "permile": "use permille", "income": "sidenote export --format rows",
+	} {
+		filter := table.Filter{Comparisons: []table.Comparison{{Field: name, Operator: table.Greater, Value: "5"}}}
+		if err := table.CheckFields(t.Context(), engine, filter); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", name, err, want)
+		}
+	}
+}

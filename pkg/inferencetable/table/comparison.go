@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"cmp"
 	"context"
 	"regexp"
 	"slices"
@@ -49,7 +48,8 @@ var textConditionStart = regexp.MustCompile(`^(input|output)(!?:)`)
 //
 // NotEqual selects exactly the exchanges that Equal does not, so it includes those in which the field is NULL, and so
 // does NotContains. No other operator matches NULL. Strings are ordered by their bytes, and false is less than true. A
-// status class and a date are ranges: status>4xx begins at 500. Metadata attributes, id and tool have no order.
+// status class and a date are ranges: status>4xx begins at 500. A metadata attribute is ordered as a number, and
+// matches only if [ParseNumber] accepts it. The fields id and tool have no order.
 type Comparison struct {
 	Field    string
 	Operator Operator
@@ -209,11 +209,6 @@ func (c Comparison) validate() error {
 		return Invalidf("cannot compare id with %s, because it stands for several columns: name one of them", c.Operator)
 	case c.Field == ToolField:
 		return Invalidf("cannot compare tool with %s: use = or !=", c.Operator)
-	case c.ParsedField().IsMetadata():
-		const otherwise = "one such as duration_ms. To select by a feature or a prediction, write the rows with " +
-			"sidenote export --format rows, and query that file"
-		return Invalidf("cannot compare %.100q with %s, which needs a scalar column: use %s",
-			c.Field, c.Operator, cmp.Or(similarName(c.Field, sortedFields(TimeColumn.Name)), otherwise))
 	default:
 		return nil
 	}
@@ -232,6 +227,15 @@ func (c Comparison) validateValue() error {
 			return Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)
 		}
 		return checkScoreName(c.Field)
+	case c.OrdersAttribute():
+		if _, isNumber := ParseNumber(c.Value); isNumber {
+			return nil
+		}
+		remedy := "use a number such as 800, -3 or 0.5"
+		if column := similarName(c.Field, sortedFields(TimeColumn.Name)); column != "" {
+			remedy += ", or the column " + column
+		}
+		return Invalidf("invalid value %.100q for the attribute %.100q with %s: %s", c.Value, c.Field, c.Operator, remedy)
 	case c.IsWildcard():
 		return nil
 	case c.ParsedField().Columns[0].IsNumeric():

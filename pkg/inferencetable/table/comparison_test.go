@@ -41,8 +41,9 @@ func TestComparisons(t *testing.T) {
 		{CorrelationID: "c", Time: hoursAgo(13), Status: 500, DurationMS: new(int64(2001)), Failed: new(true)},
 		{CorrelationID: "d", Time: hoursAgo(12), RequestID: "a"},
 	}
-	rows[0].Metadata = map[string]string{"team": "risk", "tier": "ads"}
-	rows[1].Metadata = map[string]string{"team": "ads", "tier": "risk"}
+	rows[0].Metadata = map[string]string{"team": "risk", "tier": "ads", "n": "90"}
+	rows[1].Metadata = map[string]string{"team": "ads", "tier": "risk", "n": "1e3"}
+	rows[2].Metadata = map[string]string{"n": "***", "m": "900"}
 
 	for query, want := range map[string]string{
 		"duration_ms>2000":                "c",
@@ -68,6 +69,10 @@ func TestComparisons(t *testing.T) {
 		"id!=a":                           "bc",
 		"team!=risk":                      "bcd",
 		"metadata.team!=ads&team!=risk":   "cd",
+		"n>800":                           "b",
+		"n>=-1&metadata.n<=90":            "a",
+		"n=1000":                          "",
+		"_without=n>800":                  "acd",
 		"time=2026-12-21":                 "bc",
 		"time!=2026-12-21":                "ad",
 		"time>2026-12-21":                 "d",
@@ -109,8 +114,9 @@ func TestComparisons(t *testing.T) {
 func TestInvalidComparisonsNameTheFieldAndTheRemedy(t *testing.T) {
 	for query, want := range map[string]string{
 		"duration_ms>2s":            `"2s" for duration_ms: must be an integer`,
-		"duration>2000":             `"duration" with >, which needs a scalar column: use duration_ms`,
-		"team>a":                    "use one such as duration_ms",
+		"duration>2s":               "or the column duration_ms",
+		"team>a":                    `"a" for the attribute "team" with >: use a number`,
+		"permille>(any)":            "use a number",
 		"id>a":                      "name one of them",
 		"status!=":                  "missing value for status",
 		"status>=":                  "missing value for status",
@@ -135,6 +141,8 @@ func TestErasureByComparison(t *testing.T) {
 		"user_id=1&time<2026-12-21": {IsValid: true, HasTombstone: true},
 		"user_id=1&status!=200":     {},
 		"user_id!=1":                {},
+		"permille>800":              {},
+		"user_id=1&metadata.n<=1":   {},
 	} {
 		filter, err := parseQueryFilter(query)
 		if err != nil {
@@ -160,6 +168,7 @@ func TestSplitSearch(t *testing.T) {
 		{`<div> a<b x = 5 a->b abc==`, ``, `<div> a<b x = 5 a->b abc==`},
 		{`KEY=1 http://a/?b=c status=`, ``, `KEY=1 http://a/?b=c status=`},
 		{`score.helpful < .5 score.Tone-v2>-1`, `score.helpful<.5|score.Tone-v2>-1`, ``},
+		{`n>800 logprob<=-0.5 x<-y x<-1) n > 5`, `n>800|logprob<=-0.5`, `x<-y x<-1) n > 5`},
 		{`duraton_ms>5 since=1h search=a`, `duraton_ms>5|since=1h`, `search=a`},
 		{"team=\"\\u00a0a\" \xff\u00a0", "team=\u00a0a", "\xff"},
 	}

@@ -25,6 +25,7 @@ func TestSearchIsUnderstoodOrRefused(t *testing.T) {
 		{search: `https://example.com/a`, understood: `the word "https://example.com/a"`},
 		{search: `llama3:8b Error: f(x)`, understood: `the word "llama3:8b", and the word "Error:", and the word "f(x)"`},
 		{search: `model=qwen:latest`, understood: `model=qwen:latest`},
+		{search: `permille>800 "x<-1"`, understood: `permille>800, and the word "x<-1"`},
 		{search: `apple OR plum`, advice: "search twice"},
 		{search: `team=a OR team=b`, advice: "repeat the field"},
 		{search: `apple AND plum`, advice: "leave it out"},
@@ -39,7 +40,7 @@ func TestSearchIsUnderstoodOrRefused(t *testing.T) {
 		{search: `prompt:refund`, advice: "write input:refund for what the user asked"},
 		{search: `input: refund`, advice: "without a space"},
 		{search: `tool>a`, advice: "use = or !="},
-		{search: `prediction>0.9`, advice: "sidenote export --format rows"},
+		{search: `permille>0,9`, advice: "use a number"},
 	} {
 		filter, err := table.ParseFilter(url.Values{"search": {test.search}}, time.Time{})
 		if test.advice != "" {

@@ -125,8 +125,9 @@ func cutCondition(text string) (condition Comparison, rest string, isFound bool)
 	case condition.Operator == Equal || condition.Operator == NotEqual:
 		isFound = true
 	default:
-		// Take NAME>123 as a condition although NAME is no column, so that validation reports the misspelled name.
-		isFound = strings.IndexAny(bare, "0123456789") == 0
+		// Take NAME>1x as a condition too, so that validation reports it. NAME<-x and NAME>x are code.
+		_, isNumber := ParseNumber(bare)
+		isFound = isNumber || strings.IndexAny(bare, "0123456789") == 0
 	}
 	return condition, text[len(match[0]):], isFound
 }

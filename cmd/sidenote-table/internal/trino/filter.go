@@ -100,6 +100,10 @@ func compare(c table.Comparison) (fragment, error) {
 		case c.IgnoresCase():
 			// Like Go, Trino maps each code point by itself, whatever the locale.
 			alternatives = append(alternatives, build("lower(?) = lower(?)", value, c.Value))
+		case c.OrdersAttribute():
+			// A cast alone also accepts texts such as NaN, +1 and 1d.
+			number := build("try_cast(regexp_extract(?, ?) AS double)", value, table.NumberPattern)
+			alternatives = append(alternatives, build(operators[c.Operator], number, build("CAST(? AS double)", c.Value)))
 		case stored.Type == table.TypeString || field.IsMetadata():
 			alternatives = append(alternatives, build(operators[c.Operator], value, c.Value))
 		default:

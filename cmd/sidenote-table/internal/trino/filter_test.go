@@ -39,3 +39,13 @@ func TestOnlyAUsersAddressIgnoresCase(t *testing.T) {
 		}
 	}
 }
+
+func TestAttributeIsComparedAsANumber(t *testing.T) {
+	comparison := table.Comparison{Field: "permille", Operator: table.Greater, Value: "8e2"}
+	got, err := filterCondition(table.Filter{Comparisons: []table.Comparison{comparison}})
+	const want = ` AND (try_cast(regexp_extract(nullif(element_at("metadata", ?), ''), ?) AS double) > CAST(? AS double))`
+	wantParameters := "[permille " + table.NumberPattern + " 8e2]"
+	if err != nil || !strings.HasSuffix(got.text, want) || fmt.Sprint(got.parameters[2:]) != wantParameters {
+		t.Errorf("got %+v and %v, want the end %s", got, err, want)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
@@ -100,4 +101,29 @@ func BenchmarkBlock(b *testing.B) {
 			check(b, err)
 		}
 	})
+}
+
+// BenchmarkAttribute matches an attribute as a text and as a number. 20 iterations read a million rows.
+func BenchmarkAttribute(b *testing.B) {
+	rows, random := smallExchanges(50_000), newRandom(2)
+	for _, x := range rows {
+		x.Metadata["permille"] = fmt.Sprint(random.IntN(1001))
+		x.Metadata["risk"] = fmt.Sprint(random.Float64())
+	}
+	block, _ := openBytes(b, writeRows(b, rows))
+	for name, filter := range map[string]table.Filter{
+		"text":     {Where: map[string][]string{"permille": {"800"}}},
+		"integer":  {Comparisons: []table.Comparison{{Field: "permille", Operator: table.Greater, Value: "800"}}},
+		"fraction": {Comparisons: []table.Comparison{{Field: "risk", Operator: table.Greater, Value: "0.8"}}},
+	} {
+		b.Run(name, func(b *testing.B) {
+			matcher, err := rowfilter.Compile(filter)
+			check(b, err)
+			for b.Loop() {
+				_, err := matcher.Select(b.Context(), block, rowset.AllRows(block))
+				check(b, err)
+			}
+			reportPerRow(b, len(rows))
+		})
+	}
 }

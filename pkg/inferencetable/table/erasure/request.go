@@ -25,7 +25,8 @@ const maxReasonBytes = 1024
 // Request says which exchanges an erasure deletes, and how. It is the argument of wholetable.Erasable.Erase.
 type Request struct {
 	// Filter selects the exchanges. It must have a condition, and one value for each field, beside which it can list
-	// that value's pseudonyms. It cannot have a condition with [table.NotEqual] or [table.AnyValue].
+	// that value's pseudonyms. It cannot have a condition with [table.NotEqual] or [table.AnyValue], or one that
+	// compares an attribute with a number.
 	Filter table.Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -148,6 +149,11 @@ func (r Request) Validate() error {
 	// Refuse conditions on scores. Scores are deleted first, so a retry could no longer find their exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
+	}
+	// Refuse to compare an attribute. It would miss the masked values, and the name may be a misspelled column.
+	if i := slices.IndexFunc(r.Filter.Comparisons, table.Comparison.OrdersAttribute); i >= 0 {
+		return table.Invalidf("refusing to erase by %.100q, which compares an attribute and not a column: "+
+			"name one value with =, or list the requests with find, and erase them by id", r.Filter.Comparisons[i])
 	}
 	// A client can call its user "(any)", and a script can pass that ID on.
 	if slices.ContainsFunc(r.Filter.Conditions(), table.Comparison.IsWildcard) {

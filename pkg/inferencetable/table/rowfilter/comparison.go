@@ -90,6 +90,15 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 	case c.IgnoresCase():
 		wanted := pseudonym.Normalize(c.Value)
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && pseudonym.Normalize(v.Text) == wanted }
+	case c.OrdersAttribute():
+		operand, _ := table.ParseNumber(c.Value) // The filter is valid.
+		return func(v table.Value) bool {
+			if v.Key != field.MetadataKey {
+				return false
+			}
+			number, isNumber := table.ParseNumber(v.Text)
+			return isNumber && holds(c.Operator, cmp.Compare(number, operand))
+		}
 	case field.Columns[0].IsNumeric():
 		low, high, _ := c.Range() // The filter is valid.
 		return func(v table.Value) bool {

@@ -279,6 +279,7 @@ func (g *generator) addPrediction() {
 // identify sets the IDs and the sequence numbers. RequestID is unique, so the suite tells exchanges apart by it.
 func (g *generator) identify(x *table.Exchange) {
 	g.exchanges++
+	g.addNumber(x)
 	x.RequestID = fmt.Sprint("request-", g.exchanges)
 	if g.exchanges%3 == 0 {
 		x.ClientRequestID = fmt.Sprint("client-", g.exchanges)

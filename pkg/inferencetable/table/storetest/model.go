@@ -84,7 +84,7 @@ func (r *row) value(field string) any {
 	if field == "total_tokens" && (r.InputTokens != nil || r.OutputTokens != nil) {
 		return float64(orZero(r.InputTokens) + orZero(r.OutputTokens))
 	}
-	if !slices.Contains(attributeFields, field) {
+	if !slices.Contains(attributeFields, field) && !strings.HasSuffix(field, numberAttribute) {
 		return r.columns[field]
 	}
 	if value, exists := r.Metadata[strings.TrimPrefix(field, "metadata.")]; exists {
@@ -164,6 +164,12 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return false
 	case field == "user_id" && operator == table.Equal && strings.Contains(operand, "@"):
 		return strings.EqualFold(r.UserID, operand)
+	case operator.HasOrder() && table.ParseField(field).IsMetadata() && field != "time":
+		number, isNumber := numbers[format(value)]
+		if !isNumber {
+			return false
+		}
+		value = number
 	}
 	order := compareOperand(field, value, operand)
 	// The condition holds if the operator contains the sign of the result: "<=" contains both "<" and "=".

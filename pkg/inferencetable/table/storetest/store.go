@@ -70,6 +70,7 @@ var refusedErasures = []erasure.Request{
 	{},
 	{Filter: table.Filter{Search: "parcel"}},
 	{Filter: table.Filter{Comparisons: []table.Comparison{{Field: "status", Operator: table.NotEqual, Value: "200"}}}},
+	{Filter: table.Filter{Comparisons: []table.Comparison{{Field: numberAttribute, Operator: table.Less, Value: "800"}}}},
 	{Filter: table.Filter{Where: map[string][]string{"status": {"ok"}}}},
 	{Filter: table.Filter{Where: map[string][]string{"namespace": {Namespaces[0], Namespaces[1]}}}},
 	{Filter: table.Filter{Text: "parcel"}, Reason: "two\nlines"},
