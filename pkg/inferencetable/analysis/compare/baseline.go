@@ -25,7 +25,7 @@ func (c *Comparison) matchSides(ctx context.Context, querier table.Querier, s *s
 		busiest := slices.MaxFunc(s.sides, func(a, b *Side) int { return cmp.Compare(a.whole.Requests, b.whole.Requests) })
 		for _, side := range s.sides {
 			if side != busiest {
-				matches = append(matches, match{s.values, busiest, side})
+				matches = append(matches, match{s, busiest, side})
 			}
 		}
 		return matches, nil
@@ -37,11 +37,13 @@ func (c *Comparison) matchSides(ctx context.Context, querier table.Querier, s *s
 	revisions := sortByAge(s.sides)
 	// The newest comes first, because that is the one being rolled out.
 	for i := len(revisions) - 1; i > 0; i-- {
-		baseline, err := c.chooseBaseline(ctx, querier, revisions[:i], revisions[i])
+		baseline, err := chooseBaseline(ctx, querier, revisions[:i], revisions[i])
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("find the baseline of %q: %w", revisions[i].Value, err)
 		}
-		matches = append(matches, match{s.values, baseline, revisions[i]})
+		revisions[i].isEarlier = i < len(revisions)-1
+		baseline.isAncestor = baseline.isAncestor || revisions[i].isAncestor || !revisions[i].isEarlier
+		matches = append(matches, match{s, baseline, revisions[i]})
 	}
 	return matches, nil
 }
@@ -57,35 +59,36 @@ func sortByAge(revisions []*Side) []*Side {
 	})
 }
 
-// chooseBaseline returns the oldest Revision that served beside the candidate, or else its predecessor. older is sorted
-// by age. A few stray requests to a retired Revision, as through its tag, count only if no other Revision had more.
-func (c *Comparison) chooseBaseline(
-	ctx context.Context, querier table.Querier, older []*Side, candidate *Side,
-) (*Side, error) {
-	predecessor := older[len(older)-1]
-	mayOverlap := func(side *Side) bool { return !side.lastRequest.Before(candidate.firstRequest) }
-	if !slices.ContainsFunc(older[:len(older)-1], mayOverlap) {
-		return predecessor, nil
+// chooseBaseline returns the oldest Revision that served beside the candidate as it began, or else the one that served
+// last before it. older is sorted by age.
+func chooseBaseline(ctx context.Context, querier table.Querier, older []*Side, candidate *Side) (*Side, error) {
+	times, err := requestTimes(ctx, querier, table.Query{Filter: candidate.Filter, OldestFirst: true, Limit: 200})
+	if err != nil || len(times) == 0 || len(older) == 1 {
+		return older[len(older)-1], err
 	}
-
-	filter := candidate.Filter.With(revisionField, "")
-	filter.Since, filter.Until = candidate.firstRequest, candidate.lastRequest.Add(time.Microsecond)
-	query := table.AggregateQuery{Filter: filter, GroupBy: []string{revisionField}, Limit: table.MaxGroups}
-	result, err := querier.Aggregate(ctx, query)
-	if err != nil {
-		return nil, fmt.Errorf("count the requests beside %q: %w", candidate.Value, err)
+	// The candidate's first and last requests may have come through its tag, while another Revision served.
+	began, middle := times[min(len(times)/2, minServedRequests-1)], times[len(times)/2]
+	query := table.Query{Filter: candidate.Filter.With(revisionField, ""), Projection: table.ShortColumns, Limit: 1000}
+	query.Filter.Until, query.Filter.Engine = middle.Add(time.Microsecond), table.EngineEmbedded
+	for _, side := range older {
+		query.Filter.Where[revisionField] = append(query.Filter.Where[revisionField], side.Value)
 	}
-	c.Report.Unreadable.Add(result.Unreadable...)
-	requests := map[string]int{}
-	for _, group := range result.Groups {
-		requests[group.Values[0]] = min(group.Exchanges, minMissedRequests)
+	requests, most := map[string]int{}, 0
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+		if err != nil {
+			return nil, err
+		}
+		if most >= minServedRequests && x.Time.Time().Before(began) {
+			break
+		}
+		requests[x.Revision]++
+		most = max(most, requests[x.Revision])
 	}
-	// Of several maximal elements, MaxFunc returns the first.
-	baseline := slices.MaxFunc(older, func(a, b *Side) int { return cmp.Compare(requests[a.Value], requests[b.Value]) })
-	if requests[baseline.Value] == 0 {
-		return predecessor, nil
+	if most == 0 {
+		return older[len(older)-1], nil
 	}
-	return baseline, nil
+	hasServed := func(side *Side) bool { return requests[side.Value] >= min(minServedRequests, (most+1)/2) }
+	return older[slices.IndexFunc(older, hasServed)], nil
 }
 
 // revisionNumber returns the number at the end of a Revision's name, such as 2 for shop-00002, or else 0.

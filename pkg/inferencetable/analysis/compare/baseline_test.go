@@ -41,6 +41,13 @@ func TestRevisionIsComparedWithTheOldestBesideIt(t *testing.T) {
 		"quiet baseline": {rows: slices.Concat(steady("a-1", 9, 0, 900), steady("a-2", 9, 0, 99), canary), want: "a-1,a-2 a-1,a-3"},
 		"stray request":  {rows: slices.Concat(retired, steady("a-1", 1, 700, 701), serving, canary), want: "a-1,a-2 a-2,a-3"},
 		"later rollback": {rows: slices.Concat(retired, steady("a-1", 50, 900, 950), serving, canary), want: "a-1,a-2 a-2,a-3"},
+		"after a rollback": {
+			rows: slices.Concat(retired, steady("a-2", 99, 300, 400), steady("a-1", 12, 400, 600), canary),
+			want: "a-1,a-2 a-1,a-3",
+		},
+		"instead of a split": {
+			rows: slices.Concat(steady("a-1", 600, 0, 600), steady("a-2", 450, 300, 600), canary), want: "a-1,a-2 a-1,a-3",
+		},
 		"without numbers": {
 			rows: slices.Concat(steady("a-red", 99, 0, 300), steady("a-green", 99, 300, 900), steady("a-blue", 99, 600, 900)),
 			want: "a-green,a-blue a-red,a-green",

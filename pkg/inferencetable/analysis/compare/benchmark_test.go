@@ -163,7 +163,6 @@ func (s *simulatedTable) during(filter table.Filter) []simulatedRequest {
 	return s.requests[index(filter.Since):index(cmp.Or(filter.Until, atSecond(s.now)))]
 }
 
-// Select returns only the first match, unless both Revisions are selected.
 func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	requests := slices.Backward(s.during(query.Filter))
 	if query.OldestFirst {
@@ -173,9 +172,13 @@ func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[
 	hasBoth := len(query.Filter.Where[revisionField]) == len(revisionNames)
 	return func(yield func(*table.Exchange, error) bool) {
 		var x table.Exchange
+		rows := 0
 		for _, request := range requests {
+			if !hasBoth && request.revision != revision {
+				continue
+			}
 			x.Time, x.Revision = table.NewTimestamp(atSecond(request.at)), revisionNames[request.revision]
-			if (hasBoth || request.revision == revision) && (!yield(&x, nil) || !hasBoth) {
+			if rows++; !yield(&x, nil) || rows == query.Limit {
 				return
 			}
 		}

@@ -7,7 +7,6 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -25,6 +24,8 @@ const (
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
 	maxListedServices  = 5
+	// minServedRequests is how many requests show that a Revision serves. Fewer may have come through its tag.
+	minServedRequests = 10
 	// maxSessionAge is how long before the period a session may have begun, and still be assumed to reach into it. The
 	// table does not know when a session ended.
 	maxSessionAge = 24 * time.Hour
@@ -84,7 +85,9 @@ type Pair struct {
 	quietSince time.Time
 	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
 	mayBeChance bool
-	// isPast is true for a finished rollout in which the candidate was not worse. The gate ignores such a pair.
+	// omitsLater is true if the candidate went on after the period, which ended with the baseline's last request.
+	omitsLater bool
+	// isPast is true for an earlier rollout that was rolled back, or was finished and not worse. The gate ignores it.
 	isPast bool
 }
 
@@ -93,18 +96,28 @@ func (p Pair) LacksSide() bool {
 	return p.silence == nil && min(p.Baseline.whole.Logged, p.Candidate.whole.Logged) == 0
 }
 
+// Label returns the verdict of the pair or of one of its measures for a user. It names what a pass does not cover.
+func (p Pair) Label(verdict Verdict) string {
+	if p.omitsLater && (verdict == NoDifference || verdict == Better) {
+		return string(verdict) + " while both served"
+	}
+	return string(verdict)
+}
+
 // Side is the baseline or the candidate of a [Pair].
 type Side struct {
 	Value string
 	// Filter selects the requests that were evaluated.
 	Filter table.Filter
 
-	// whole holds this side's totals over the query's full time range, which can be longer than the pair's Period.
-	whole usage.Totals
+	// whole holds this side's totals over the query's full time range, and compared the baseline's in the Period.
+	whole, compared usage.Totals
 	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
 	firstRequest, lastRequest time.Time
 	// strays counts the requests after lastRequest that [Comparison.trimStrays] has left out.
 	strays int
+	// isEarlier is true if a newer Revision has requests. isAncestor is true if the newest one's baselines lead here.
+	isEarlier, isAncestor bool
 }
 
 // MarshalText encodes a Side as just its Value, such as the name of a Revision.
@@ -120,20 +133,14 @@ type scope struct {
 
 // match is a pair that has yet to be evaluated.
 type match struct {
-	scope               []string
+	scope               *scope
 	baseline, candidate *Side
-}
-
-// precedes reports whether m is the finished rollout of the baseline of next: the Revision that it replaced had stopped
-// before the candidate of next began.
-func (m match) precedes(next match) bool {
-	return m.candidate == next.baseline && m.baseline.lastRequest.Before(next.candidate.firstRequest)
 }
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
-// Revision with the oldest one that served beside it, or else with its predecessor, and each value of another field
-// with the one that has the most requests.
+// Revision with the oldest one that served beside it, or else with the one it replaced, and each value of another
+// field with the one that has the most requests.
 // Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
 // Requests with an empty body count only if the filter selects a method or a path.
 // The error matches [table.ErrInvalid] for a bad query.
@@ -180,17 +187,24 @@ func New(
 	}
 	pairsByService := map[string]int{}
 	for _, m := range matches {
-		pairsByService[c.serviceConditions(m.scope)]++
+		pairsByService[c.serviceConditions(m.scope.values)]++
 	}
 	for _, m := range matches {
-		pair, err := c.newPair(ctx, querier, m, pairsByService[c.serviceConditions(m.scope)], len(matches))
+		pair, err := c.newPair(ctx, querier, m, pairsByService[c.serviceConditions(m.scope.values)], len(matches))
 		if err != nil {
 			return nil, err
 		}
-		if pair.Verdict != Worse && slices.ContainsFunc(matches, m.precedes) {
+		if m.candidate.isAncestor && pair.Verdict != Worse {
 			pair.isPast = true
-			pair.Summary += fmt.Sprintf(" The gate ignores this, because %q was retired before the next rollout.",
-				pair.Baseline.Value)
+			pair.Summary += " The gate ignores this, because a later rollout began from it."
+		} else if m.candidate.isEarlier && !m.candidate.isAncestor {
+			stop, err := c.findStop(ctx, querier, m.candidate, c.queryEnd())
+			if err != nil {
+				return nil, err
+			}
+			if pair.isPast = stop != nil; pair.isPast {
+				pair.Summary += fmt.Sprintf(" The gate ignores this, because %q no longer serves.", m.candidate.Value)
+			}
 		}
 		c.Pairs = append(c.Pairs, pair)
 	}
@@ -291,7 +305,7 @@ func (c *Comparison) matchNamed(s *scope, baseline, candidate string) []match {
 	if before.whole.Logged+after.whole.Logged == 0 {
 		return nil
 	}
-	return []match{{s.values, before, after}}
+	return []match{{s, before, after}}
 }
 
 // newPair compares the baseline and the candidate of m. The verdict is corrected only for the servicePairs of its own
@@ -309,11 +323,11 @@ func (c *Comparison) newPair(
 	evaluateIn := func(period Period) (Pair, error) {
 		isNull := func(value string) bool { return value == "" }
 		pair := Pair{
-			Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope), isNull), "/"),
+			Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope.values), isNull), "/"),
 			Baseline:  m.baseline.during(period),
 			Candidate: m.candidate.during(period),
 			Period:    period,
-			service:   c.serviceConditions(m.scope),
+			service:   c.serviceConditions(m.scope.values),
 		}
 		baseline, candidate, err := c.readSamples(ctx, querier, pair)
 		if err != nil {
@@ -327,6 +341,9 @@ func (c *Comparison) newPair(
 		if pair.Verdict != Worse && period.IsSequential {
 			pair.Verdict = TooFewRequests
 		}
+		pair.Baseline.compared = baseline.totals
+		wentOn := m.baseline.lastRequest.Before(period.Until) && m.candidate.lastRequest.After(period.Until)
+		pair.omitsLater = wentOn && m.candidate.whole.Logged-candidate.totals.Logged >= minServedRequests
 		if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
 			c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate)
 		}
@@ -336,39 +353,37 @@ func (c *Comparison) newPair(
 	if err != nil {
 		return Pair{}, err
 	}
-	if isAlone, err := c.servedAlone(ctx, querier, pair); err != nil {
+	isSwitch, err := c.isSwitch(ctx, querier, pair)
+	if err != nil {
 		return Pair{}, err
-	} else if isAlone {
+	}
+	if pair.Verdict != Worse && !isSwitch {
+		if err := c.checkSilence(ctx, querier, m, &pair); err != nil {
+			return Pair{}, err
+		}
+		// However few requests a candidate has had, it had them alone if the baseline paused meanwhile.
+		isSwitch = pair.Verdict == Silent && pair.Baseline.compared.Logged == 0 &&
+			min(m.baseline.whole.Logged, m.candidate.whole.Logged) > 0
+	}
+	// A baseline with a small share has too few requests in the common period to show even a total failure.
+	all := pair.Candidate.whole
+	failsAll := all.Failures >= minServedRequests && all.Failures == all.Requests-all.Cancelled-all.WithoutResponse
+	isBroken := failsAll && pair.Baseline.compared.Failures == 0
+	if isSwitch || (isBroken && pair.Verdict != Worse && pair.Baseline.whole.Logged > 0) {
 		whole, err := evaluateIn(c.wholePeriod(m))
 		if err != nil {
 			return Pair{}, err
 		}
 		// An earlier outage of the baseline must not excuse what the common period has shown.
-		if pair.Verdict != Worse || whole.Verdict == Worse {
+		if whole.Verdict == Worse || (isSwitch && pair.Verdict != Worse) {
 			pair = whole
 		}
 	}
-	if pair.Verdict != Worse && !pair.Period.IsSequential {
-		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
-			return Pair{}, err
-		}
-		if pair.silence == nil || c.isRetired(m, pair.silence) {
-			replaced, err := c.findReplacement(ctx, querier, m)
-			if err != nil {
-				return Pair{}, err
-			}
-			pair.silence = cmp.Or(replaced, pair.silence)
-		}
-		if pair.silence != nil && !c.isRetired(m, pair.silence) {
-			pair.Verdict = Silent
-		} else if pair.silence != nil && c.hasFallenQuiet(m.candidate) {
-			pair.quietSince = m.candidate.lastRequest.In(c.Report.Zone())
-		}
-	}
 	pair.Summary = c.summarize(pair)
-	if whole := pair.Candidate.whole; pair.silence != nil && pair.Verdict != Silent {
-		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline stopped. With that time, its failure "+
-			"rate is %s, and its median latency %s.", usage.FailureRate.Describe(whole), usage.MedianLatency.Describe(whole))
+	if whole := pair.Candidate.whole; pair.omitsLater {
+		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline's last request. With that time, its "+
+			"failure rate is %s, and its median latency %s.",
+			usage.FailureRate.Describe(whole), usage.MedianLatency.Describe(whole))
 	}
 	if !pair.quietSince.IsZero() {
 		pair.Summary += " " + pair.describeQuiet() + "."

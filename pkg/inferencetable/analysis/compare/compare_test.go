@@ -335,7 +335,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"both go on": {[]rowset.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died": {
 			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
-			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while "shop-1" has logged 600`,
+			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while the others have logged 600`,
 		},
 		"the baseline has stopped": {[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died after the baseline": {
@@ -432,17 +432,24 @@ func TestGateNeedsBothSides(t *testing.T) {
 	}
 }
 
-func TestGateAdvisesToNameRevisionsAfterRollback(t *testing.T) {
-	rolledBack := steady("shop-2", 300, 0, 300)
-	rows := slices.Concat(steady("shop-1", 900, 0, 900), rolledBack, steady("shop-3", 400, 500, 900))
-	period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
-	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "", "", now)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const want = "name the old and the new value"
-	if _, err := c.Gate(); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want the advice %q", err, want)
+func TestGateIgnoresOnlyACanaryThatHasStopped(t *testing.T) {
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	for name, test := range map[string]struct {
+		rows    rowset.Rows
+		isWorse bool
+	}{
+		"withdrawn":           {rows: steady("a-2", 300, 0, 300, slow)},
+		"tested by its tag":   {rows: slices.Concat(steady("a-2", 300, 0, 300, slow), steady("a-2", 8, 330, 900, slow))},
+		"still serves":        {steady("a-2", 300, 0, 900, slow), true},
+		"has a small share":   {steady("a-2", 22, 0, 880, slow), true},
+		"its events are late": {steady("a-2", 3000, 862, 892, slow), true},
+	} {
+		c := compareRevisions(t, slices.Concat(steady("a-1", 900, 0, 900), test.rows, steady("a-3", 400, 500, 900)), "", "")
+		isWorse, err := c.Gate()
+		isShown := slices.ContainsFunc(c.Pairs, func(p Pair) bool { return p.Candidate.Value == "a-2" && p.Verdict == Worse })
+		if isWorse != test.isWorse || err != nil || !isShown {
+			t.Errorf("%s: got worse = %t, shown = %t and the error %v", name, isWorse, isShown, err)
+		}
 	}
 }
 

@@ -31,6 +31,7 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 func (c *Comparison) decide() (isWorse bool, err error) {
 	services := c.services()
 	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
+	isDecisive := func(pair Pair) bool { return pair.Verdict == Worse && !pair.mayBeChance && !pair.isPast }
 	switch {
 	case slices.Contains(c.Report.By, responseModelField),
 		slices.ContainsFunc(c.Report.Filter.AllConditions(), isOnResponseModel):
@@ -45,13 +46,11 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	case c.isNamed && len(services) > 1:
 		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
 			strutil.JoinFirst(services, maxListedServices))
-	case slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.Verdict == Worse && !pair.mayBeChance }):
+	case slices.ContainsFunc(c.Pairs, isDecisive):
 		return true, nil
 	case c.Pairs[0].Verdict == Worse:
 		return false, fmt.Errorf("%q looks worse, which can be chance among %d services: gate it alone, with the filter %s",
 			c.Pairs[0].Candidate.Value, len(services), c.Pairs[0].service)
-	case !c.isNamed && (c.Pairs[0].Verdict == Silent || (c.Pairs[0].Period.IsSequential && len(c.Pairs) > 1)):
-		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()
 	}
@@ -59,11 +58,8 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 		if !pair.quietSince.IsZero() && !pair.isPast {
 			return false, fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", pair.describeQuiet())
 		}
-	}
-	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
-	// verdict "better" would then mean that the canary is worse.
-	for _, pair := range c.Pairs {
-		if pair.Verdict == Better && !pair.isPast && !c.isNamed && !c.hasLatestRevision(pair) {
+		// If the better side is the older one, a canary is worse.
+		if pair.Verdict == Better && !pair.isPast && (pair.Candidate.isEarlier || !c.isOrdered(pair)) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
 				pair.Candidate.Value, pair.Baseline.Value)
 		}
@@ -108,13 +104,9 @@ func (p Pair) describeQuiet() string {
 		p.Candidate.Value, format.Time(p.quietSince))
 }
 
-// hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision
-// in its scope. Names such as shop-blue show nothing.
-func (c *Comparison) hasLatestRevision(pair Pair) bool {
-	precedes := func(side Side) bool {
-		earlier, later := revisionNumber(side.Value), revisionNumber(pair.Candidate.Value)
-		return 0 < earlier && earlier <= later
-	}
-	mayBeLater := func(other Pair) bool { return other.Scope == pair.Scope && !precedes(other.Candidate) }
-	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
+// isOrdered reports whether the user's names or Knative's numbers, as in shop-00002, show that the baseline is the older
+// side. Otherwise it may really be the canary.
+func (c *Comparison) isOrdered(pair Pair) bool {
+	earlier, later := revisionNumber(pair.Baseline.Value), revisionNumber(pair.Candidate.Value)
+	return c.isNamed || (c.Field == revisionField && 0 < earlier && earlier < later)
 }

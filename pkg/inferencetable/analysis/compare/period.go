@@ -51,7 +51,7 @@ func (p Period) Caveat() string {
 	case p.IsEmpty():
 		return "No request is old enough to be evaluated."
 	case p.IsSequential:
-		return "The two sides did not run at the same time, so a difference may have another cause."
+		return "The two sides mostly did not run at the same time, so a difference may have another cause."
 	default:
 		return ""
 	}
@@ -73,11 +73,6 @@ func (c *Comparison) choosePeriod(m match) Period {
 	if earlier.firstRequest.After(later.firstRequest) {
 		earlier, later = later, earlier
 	}
-	hasEnded := !earlier.firstRequest.IsZero() && earlier.lastRequest.Before(later.firstRequest)
-	if hasEnded && later.whole.Logged >= minMissedRequests {
-		return c.wholePeriod(m)
-	}
-
 	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
 	since := later.firstRequest
 	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
@@ -98,54 +93,61 @@ func (c *Comparison) wholePeriod(m match) Period {
 	return Period{Since: since.In(c.Report.Zone()), Until: c.queryEnd().In(c.Report.Zone()), IsSequential: true}
 }
 
-// servedAlone reports whether the candidate had all traffic for a while, and shared too little of it to be judged, as in
-// a switch with draining pods or a rollback. pair is the result for the common period.
-func (c *Comparison) servedAlone(ctx context.Context, querier table.Querier, pair Pair) (bool, error) {
-	const maxRows = 10_000
+// isSwitch reports whether the traffic was switched between the sides, and not split: the candidate got most of its
+// requests in one run, or each side got most of its requests in long runs. A split can give long runs only to the side
+// with the larger share, and gives it many. pair is the result for the common period.
+func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, pair Pair) (bool, error) {
+	const longRun, maxRuns, maxRows = 30, 500, 10_000
 
-	if pair.Period.IsSequential || pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minMissedRequests {
+	if pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minServedRequests {
 		return false, nil
 	}
-	// A turn is a request of the baseline next to one of the candidate. Many turns show a split of the traffic.
-	filter, maxTurns := c.bothSides(pair), 100
+	query := table.Query{Filter: c.bothSides(pair), Projection: table.ShortColumns}
+	query.Filter.Engine = table.EngineEmbedded
+	// If the common period is too short for a verdict, as when pods drain, the time after it counts too.
 	if pair.Verdict == TooFewRequests {
-		filter, maxTurns = between(filter, pair.Candidate.firstRequest, pair.Candidate.lastRequest), plannedRequests
+		query.Filter, query.Limit = between(query.Filter, pair.Candidate.firstRequest, pair.Candidate.lastRequest), maxRows
 	}
-	filter.Engine = table.EngineEmbedded
 	candidate, err := rowfilter.Compile(table.Filter{}.With(usage.GroupField(c.Field), pair.Candidate.Value))
 	if err != nil {
 		return false, err
 	}
-	var requests, run, longestRun, turns, baselineRequests, baselineRun int
-	var hasGap, wentBack bool // A gap is a long run of the baseline before one of the candidate.
-	var previous table.Timestamp
-	query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: maxRows}
-	if pair.Verdict == NoDifference || pair.Verdict == Better {
-		query.Limit = 0 // A pass needs maxTurns or all requests, because the newest can all be the baseline's.
-	}
+	// runs has the lengths of the runs of the baseline and of the candidate.
+	var runs [2][]int
+	var previous [2]table.Timestamp
+	current := -1
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
-		switch {
-		case err != nil:
+		if err != nil {
 			return false, fmt.Errorf("read the order of the requests: %w", err)
-		case turns == maxTurns:
-			return false, nil
-		case !candidate.Matches(x):
-			baselineRequests, turns, run = baselineRequests+1, turns+min(run, 1), 0
-			baselineRun++
-			hasGap = hasGap || min(baselineRun, longestRun) >= minMissedRequests
-		case x.Time != previous: // Requests with the same time have no order.
-			requests, run, baselineRun, previous = requests+1, run+1, 0, x.Time
-			longestRun = max(longestRun, run)
-			wentBack = wentBack || (hasGap && run >= minMissedRequests)
 		}
+		side := 0
+		if candidate.Matches(x) {
+			side = 1
+		}
+		switch {
+		case len(runs[side]) == maxRuns:
+			return false, nil
+		case side != current:
+			runs[side] = append(runs[side], 1)
+		case x.Time != previous[side]: // Requests with the same time have no order.
+			runs[side][len(runs[side])-1]++
+		}
+		current, previous[side] = side, x.Time
 	}
-	// A canary with a large share has long runs by chance. So the run must have most of its requests, or the baseline
-	// must have missed minMissedRequests turns in it.
-	isUnusual := longestRun*max(turns, minMissedRequests) >= minMissedRequests*(requests-longestRun)
-	// Beside such a canary, the baseline's requests come singly. If they too come in runs, the traffic went back and forth.
-	// A canary whose share was raised in steps has runs of both sides too, but its own are short on average, and come last.
-	isAlternating := pair.Verdict != TooFewRequests && baselineRequests > 2*turns && (wentBack || requests > 10*turns)
-	return longestRun >= minMissedRequests && (isUnusual || isAlternating), nil
+	isOneRun := len(runs[0]) == 0 || isMostlyIn(runs[1], slices.Max(append(runs[1], minServedRequests)))
+	return isOneRun || (isMostlyIn(runs[0], longRun) && isMostlyIn(runs[1], longRun)), nil
+}
+
+// isMostlyIn reports whether most requests are in the runs that have at least some length.
+func isMostlyIn(runs []int, minLength int) bool {
+	balance := 0
+	for _, length := range runs {
+		if length < minLength {
+			length = -length
+		}
+		balance += length
+	}
+	return balance > 0
 }
 
 func (c *Comparison) queryEnd() time.Time {

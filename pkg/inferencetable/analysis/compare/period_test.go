@@ -189,12 +189,33 @@ func TestYoungCanaryHasTooFewRequests(t *testing.T) {
 	}
 }
 
-func TestRevisionMustServeTwentyRequestsAlone(t *testing.T) {
+func TestQuickRollbackComparesAllRequests(t *testing.T) {
 	failed := func(x *table.Exchange) { x.Failed = new(true) }
-	for requests, want := range map[int]bool{19: false, 20: true} {
-		rows := roll(rand.New(rand.NewPCG(1, 2)), failed, phase{100, 0}, phase{requests, 1}, phase{100, 0})
-		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; (pair.Verdict == Worse) != want {
-			t.Errorf("%d requests: got %q, want worse = %t", requests, pair.Summary, want)
+	for _, requests := range []int{3, 10, 19, 20} {
+		rows := roll(rand.New(rand.NewPCG(1, 2)), failed, phase{100, 0}, phase{requests, 1}, phase{150, 0})
+		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; pair.Verdict != Worse || *pair.Measures[0].Baseline != 250 {
+			t.Errorf("%d requests: got %q beside %g requests", requests, pair.Summary, *pair.Measures[0].Baseline)
+		}
+	}
+}
+
+func TestSharedOutageIsNotTheFaultOfALargeCanary(t *testing.T) {
+	for seed := range uint64(10) {
+		rows := roll(rand.New(rand.NewPCG(seed, 2)), func(*table.Exchange) {}, phase{300, 0}, phase{60, 0.7})
+		for _, x := range rows[300:] {
+			x.Failed = new(true)
+		}
+		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; pair.Verdict != TooFewRequests {
+			t.Errorf("seed %d: got %q", seed, pair.Summary)
+		}
+	}
+}
+
+func TestCanaryWithMostOfTheTrafficPasses(t *testing.T) {
+	for _, large := range []phase{{4000, 0.95}, {8000, 0.98}} {
+		rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phase{300, 0}, large)
+		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; pair.Verdict != NoDifference {
+			t.Errorf("%v: got %q. %s", large, pair.Summary, pair.Period)
 		}
 	}
 }

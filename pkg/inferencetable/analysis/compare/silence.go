@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,10 +31,10 @@ const (
 // silence describes a side that has stopped logging while the other side went on. A sidecar cannot log the requests
 // that fail in front of its pod, so a Revision whose pods are gone shows no failures, only silence.
 type silence struct {
-	quiet, busy string
+	quiet string
 	// lastRequest is the time of the quiet side's last request.
 	lastRequest time.Time
-	// laterRequests counts the requests after lastRequest on the side (baseline or candidate) that kept logging.
+	// laterRequests counts the requests after lastRequest on the sides that kept logging.
 	laterRequests int
 	// strays counts the requests that the quiet side has logged long after lastRequest.
 	strays int
@@ -46,35 +45,38 @@ func (s *silence) String() string {
 	if s.strays > 0 {
 		requests = "only " + strutil.Count(s.strays, "request")
 	}
-	return fmt.Sprintf("%q has logged %s since %s, while %q has logged %s",
-		s.quiet, requests, format.Time(s.lastRequest), s.busy, format.Count(s.laterRequests))
+	return fmt.Sprintf("%q has logged %s since %s, while the others have logged %s",
+		s.quiet, requests, format.Time(s.lastRequest), format.Count(s.laterRequests))
 }
 
-// isRetired reports whether the silent side is the baseline of a finished rollout. Unless the user has named the sides,
-// or Revision numbers show which is newer, the baseline may really be a canary that has died.
-func (c *Comparison) isRetired(m match, s *silence) bool {
-	isOlder := c.isNamed || (c.Field == revisionField && revisionNumber(m.baseline.Value) > 0 &&
-		revisionNumber(m.baseline.Value) < revisionNumber(m.candidate.Value))
-	return isOlder && s.quiet == m.baseline.Value && m.baseline.whole.Logged > 0
+// checkSilence records in pair whether one of its sides has stopped before the other, or before a third Revision.
+func (c *Comparison) checkSilence(ctx context.Context, querier table.Querier, m match, pair *Pair) (err error) {
+	wentOnUntil := m.baseline.lastRequest
+	isThird := func(s *Side) bool { return !slices.Contains(c.names[:], s.Value) }
+	if c.isNamed && c.Field == revisionField && slices.ContainsFunc(m.scope.sides, isThird) {
+		wentOnUntil = c.queryEnd()
+	}
+	if pair.silence, err = c.findStop(ctx, querier, m.candidate, wentOnUntil); err == nil && pair.silence == nil {
+		pair.silence, err = c.findStop(ctx, querier, m.baseline, m.candidate.lastRequest)
+	}
+	switch {
+	case pair.silence == nil:
+	case pair.silence.quiet != m.baseline.Value || !c.isOrdered(*pair) || m.baseline.whole.Logged == 0:
+		pair.Verdict = Silent
+	case c.hasFallenQuiet(m.candidate): // The baseline was retired, as after any promotion.
+		pair.quietSince = m.candidate.lastRequest.In(c.Report.Zone())
+	}
+	return err
 }
 
-// findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
-// based on its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
-//
-// It reads the whole period of the query, and ignores sampling weights, so that sampling gaps do not look like silence.
-func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
-	quiet, busy := m.candidate, m.baseline
-	if quiet.lastRequest.After(busy.lastRequest) {
-		quiet, busy = busy, quiet
-	}
-	quietLast := quiet.lastRequest
-	if busy.lastRequest.Sub(quietLast) < minSilence {
-		return nil, nil
-	}
-
+// findStop detects that a side has stopped logging before the time until, apart from a few strays, or returns nil. It
+// must have missed [minMissedRequests], based on its earlier share of the traffic: at 10 %, the others must have logged
+// 200 requests since. It ignores sampling weights, so that sampling gaps do not look like silence.
+func (c *Comparison) findStop(ctx context.Context, querier table.Querier, s *Side, until time.Time) (*silence, error) {
+	others := s.Filter.With(usage.GroupField(c.Field), "").Without(usage.GroupField(c.Field), s.Value)
 	// A side that has logged nothing in the period may have fallen silent before it.
-	if quietLast.IsZero() {
-		earlier := quiet.Filter
+	if s.lastRequest.IsZero() {
+		earlier := s.Filter
 		if !earlier.Since.IsZero() {
 			earlier.Since = earlier.Since.Add(-silenceLookback)
 		}
@@ -82,50 +84,31 @@ func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m m
 		if err != nil || lastBefore.IsZero() {
 			return nil, err
 		}
-		return &silence{quiet.Value, busy.Value, lastBefore.In(c.Report.Zone()), busy.whole.Logged, 0}, nil
+		after, err := table.Count(ctx, querier, others)
+		return &silence{s.Value, lastBefore.In(c.Report.Zone()), after.Exchanges, 0}, err
 	}
 
-	// Estimate the quiet side's share of the traffic only between its first and last request, because a canary may have
-	// been deployed partway through the period.
-	during, after := busy.Filter, busy.Filter
-	after.Since = quietLast.Add(time.Microsecond)
-	during.Since, during.Until = cmp.Or(quiet.firstRequest, quietLast), after.Since
-	busyDuring, err := table.Count(ctx, querier, during)
+	filter := between(s.Filter, s.firstRequest, s.lastRequest)
+	times, err := requestTimes(ctx, querier, table.Query{Filter: filter, Limit: 100})
+	// Estimate the share without the requests at either end, which can be strays. One request shows no share.
+	ends := min(len(times)/3, minServedRequests-1)
+	if err != nil || len(times) < 2 || until.Sub(times[ends]) < minSilence {
+		return nil, err
+	}
+	beside, err := table.Count(ctx, querier, between(others, times[ends], times[len(times)-1-ends]))
 	if err != nil {
 		return nil, fmt.Errorf("count the requests before a silence: %w", err)
 	}
-	busyAfter, err := table.Count(ctx, querier, after)
-	if err != nil {
-		return nil, fmt.Errorf("count the requests during a silence: %w", err)
-	}
-	share := float64(quiet.whole.Logged) / float64(quiet.whole.Logged+busyDuring.Exchanges)
-	// A side's share of the traffic cannot be estimated from a single request.
-	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
-		return nil, nil
-	}
-	return &silence{quiet.Value, busy.Value, quietLast.In(c.Report.Zone()), busyAfter.Exchanges, quiet.strays}, nil
-}
-
-// findReplacement detects that a named candidate has stopped while a third Revision went on, or returns nil.
-func (c *Comparison) findReplacement(ctx context.Context, querier table.Querier, m match) (*silence, error) {
-	if !c.isNamed || c.Field != revisionField || m.candidate.whole.Logged == 0 {
-		return nil, nil
-	}
-	for _, s := range c.scopes() {
-		for _, third := range s.sides {
-			if !slices.Equal(s.values, m.scope) || slices.Contains(c.names[:], third.Value) {
-				continue
-			}
-			var err error
-			if third.lastRequest, err = findLastRequest(ctx, querier, third.Filter); err != nil {
-				return nil, err
-			}
-			if !third.lastRequest.After(m.candidate.lastRequest) {
-				continue
-			}
-			if found, err := c.findSilence(ctx, querier, match{m.scope, third, m.candidate}); err != nil || found != nil {
-				return found, err
-			}
+	share := float64(len(times)-2*ends) / float64(len(times)-2*ends+beside.Exchanges)
+	for _, strays := range []int{0, ends} {
+		others.Since = times[strays].Add(time.Microsecond)
+		after, err := table.Count(ctx, querier, others)
+		if err != nil {
+			return nil, fmt.Errorf("count the requests during a silence: %w", err)
+		}
+		hasMissed := share*float64(after.Exchanges) >= float64(minMissedRequests+2*strays)
+		if hasMissed && until.Sub(times[strays]) >= minSilence {
+			return &silence{s.Value, times[strays].In(c.Report.Zone()), after.Exchanges, s.strays + strays}, nil
 		}
 	}
 	return nil, nil

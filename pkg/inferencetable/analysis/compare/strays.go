@@ -42,17 +42,10 @@ func (s *Side) trimEnd(ctx context.Context, querier table.Querier, other *Side, 
 	if limit < 2 || other.whole.Logged < minMissedBeforeStrays {
 		return nil
 	}
-	query := table.Query{
-		Filter: between(s.Filter, s.firstRequest, s.lastRequest), OldestFirst: isStart,
-		Projection: table.ShortColumns, Limit: limit,
-	}
-	query.Filter.Engine = table.EngineEmbedded
-	var times []time.Time
-	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
-		if err != nil {
-			return err
-		}
-		times = append(times, x.Time.Time())
+	filter := between(s.Filter, s.firstRequest, s.lastRequest)
+	times, err := requestTimes(ctx, querier, table.Query{Filter: filter, OldestFirst: isStart, Limit: limit})
+	if err != nil {
+		return err
 	}
 
 	otherEnd := s.firstRequest
@@ -89,6 +82,18 @@ func (s *Side) trimEnd(ctx context.Context, querier table.Querier, other *Side, 
 		return nil
 	}
 	return nil
+}
+
+// requestTimes returns the times of the readable exchanges of a query.
+func requestTimes(ctx context.Context, querier table.Querier, query table.Query) (times []time.Time, err error) {
+	query.Projection, query.Filter.Engine = table.ShortColumns, table.EngineEmbedded
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+		if err != nil {
+			return nil, fmt.Errorf("read the times of requests: %w", err)
+		}
+		times = append(times, x.Time.Time())
+	}
+	return times, nil
 }
 
 // between returns the filter for the time between two instants, in either order, and including both.
