@@ -95,6 +95,9 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 		result.Replayed.Outcome = OutcomeFailed
 	case recorded.LacksOutput() || recorded.ResponseBytes == nil || recorded.ResponseOmitted != "":
 		result.Replayed.Outcome = OutcomeNew
+		if isRecovered(recorded, result.Replayed) {
+			result.Replayed.ChangeKind = KindRecovered
+		}
 	default:
 		r.evaluate(&result, r.resample(ctx, &result))
 		storeRank(result.Replayed, result.Difference)

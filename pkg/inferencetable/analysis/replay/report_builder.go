@@ -97,7 +97,7 @@ func (b *ReportBuilder) Add(result Result) {
 	b.requests++
 	b.retries += result.Retries
 	b.outcomes.add(result.Replayed.Outcome)
-	if IsRecovered(result.Recorded, result.Replayed) {
+	if result.Replayed.ChangeKind == KindRecovered {
 		b.recovered++
 	}
 	b.addTokens(result)

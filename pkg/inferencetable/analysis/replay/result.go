@@ -13,6 +13,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
@@ -59,12 +61,19 @@ type Result struct {
 	budgetErr error
 }
 
-// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay. A job's
-// acknowledgement, plain text or an empty value may be no answer, and so may JSON without predictions from a known API.
-func IsRecovered(recorded, replayed *table.Exchange) bool {
-	if replayed.Outcome != OutcomeNew || !recorded.HasFailed() || recorded.IsCancelled() ||
-		replayed.Status == http.StatusAccepted {
+// KindRecovered is the change_kind of a request that the model failed when it was recorded, and has answered now.
+const KindRecovered = "recovered"
+
+// isRecovered reports whether a result has [KindRecovered]. A job's acknowledgement, plain text or an empty value may be
+// no answer, and so may JSON without predictions from a known API.
+func isRecovered(recorded, replayed *table.Exchange) bool {
+	if !recorded.HasFailed() || recorded.IsCancelled() || replayed.Status == http.StatusAccepted {
 		return false
+	}
+	if decoder := replayed.Decoder(); decoder.Operation().GeneratesText() || decoder.IsGenerate() {
+		response := contents.Response(decoder, replayed.ResponseBody())
+		response.Text = "" // It is the body itself, if that has no messages.
+		return response.HasMedia || strings.TrimSpace(llmtext.Output(response)) != ""
 	}
 	form := responseForm(replayed)
 	if form == formJSON {

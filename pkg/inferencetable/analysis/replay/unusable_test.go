@@ -108,8 +108,48 @@ func TestNonAnswerIsNeverRecovered(t *testing.T) {
 		recorded := newExchange(tc.path, `{"instances":[[1]]}`, `{"error":"out of memory"}`)
 		recorded.Status, recorded.Failed = 500, new(true)
 		replayed := newInMemoryReplayer(t, Options{}, respondWith(tc.response)).Send(t.Context(), recorded).Replayed
-		if got := IsRecovered(recorded, replayed); got != tc.isRecovered || replayed.Outcome != tc.wantOutcome {
+		if got := replayed.ChangeKind == KindRecovered; got != tc.isRecovered || replayed.Outcome != tc.wantOutcome {
 			t.Errorf("%+v: got %q and recovered = %t", tc, replayed.Outcome, got)
+		}
+	}
+}
+
+func TestGenerationIsRecoveredOnlyWithAnAnswer(t *testing.T) {
+	chat := func(reason, fields string) string {
+		return `{"choices":[{"finish_reason":"` + reason + `","message":{"role":"assistant",` + fields + `}}]}`
+	}
+	const completions, messages, responses = "/v1/completions", "/v1/messages", "/v1/responses"
+	for _, tc := range []struct {
+		path, response string
+		isRecovered    bool
+	}{
+		{chatPath, chat("stop", `"content":"Yes"`), true},
+		{chatPath, chat("length", `"content":"Ye"`), true},
+		{chatPath, chat("tool_calls", `"tool_calls":[{"type":"function","function":{"name":"f","arguments":"{}"}}]`), true},
+		{chatPath, chat("stop", `"content":null,"audio":{"id":"a","data":"UklGRiQAAABXQVZF"}`), true},
+		{chatPath, chat("stop", `"content":""`), false},
+		{chatPath, chat("stop", `"content":" \n"`), false},
+		{chatPath, chat("content_filter", `"content":null`), false},
+		{chatPath, chat("length", `"content":null,"reasoning_content":"Hmm"`), false},
+		{chatPath, chat("length", `"content":"<think>Hmm"`), false},
+		{chatPath, `data: {"choices":[{"delta":{"content":"Yes"},"finish_reason":"stop"}]}` + "\n\ndata: [DONE]\n\n", true},
+		{chatPath, `data: {"choices":[{"delta":{"content":""},"finish_reason":"stop"}]}` + "\n\ndata: [DONE]\n\n", false},
+		{chatPath, `{"status":"starting"}`, false},
+		{completions, `{"choices":[{"text":"Yes","finish_reason":"stop"}]}`, true},
+		{completions, `{"choices":[{"text":"","finish_reason":"stop"}]}`, false},
+		{messages, `{"type":"message","content":[{"type":"text","text":"Yes"}],"stop_reason":"end_turn"}`, true},
+		{messages, `{"type":"message","content":[],"stop_reason":"end_turn"}`, false},
+		{responses, `{"object":"response","status":"completed","output":[]}`, false},
+		{"/api/generate", `{"model":"m","response":"Yes","done":true}`, true},
+		{"/generate", `{"generated_text":"Yes"}`, true},
+		{"/v2/models/m/generate", `{"model_name":"m","text_output":"Yes"}`, true},
+		{"/v2/models/m/generate", `{"model_name":"m","text_output":""}`, false},
+	} {
+		recorded := newExchange(tc.path, `{"model":"m"}`, `{"error":"out of memory"}`)
+		recorded.Status, recorded.Failed = 500, new(true)
+		replayed := newInMemoryReplayer(t, Options{}, respondWith(tc.response)).Send(t.Context(), recorded).Replayed
+		if got := replayed.ChangeKind == KindRecovered; got != tc.isRecovered {
+			t.Errorf("%s answers %s: got %q and recovered = %t", tc.path, tc.response, replayed.Outcome, got)
 		}
 	}
 }
@@ -121,7 +161,7 @@ func TestAcknowledgedJobIsNotRecovered(t *testing.T) {
 		w.WriteHeader(http.StatusAccepted)
 		respondWith(`{"job":"7"}`)(w, r)
 	})
-	if replayed := replayer.Send(t.Context(), recorded).Replayed; IsRecovered(recorded, replayed) {
+	if replayed := replayer.Send(t.Context(), recorded).Replayed; replayed.ChangeKind == KindRecovered {
 		t.Errorf("status %d counts as recovered", replayed.Status)
 	}
 }

@@ -77,6 +77,8 @@ type result struct {
 	route   string
 	rank    replay.Rank
 	encoded []byte
+	// isRecovered sets the result apart from the others of its outcome.
+	isRecovered bool
 }
 
 func (r result) sizeBytes() int {
@@ -119,6 +121,7 @@ func (c *Cache) SaveReplay(
 			return "", fmt.Errorf("encode a replay result: %w", err)
 		}
 		added := result{key: x.Key(), route: route, rank: replay.StoredRank(x), encoded: encoded}
+		added.isRecovered = x.ChangeKind == replay.KindRecovered
 		if err := c.add(running, added); err != nil {
 			return "", err
 		}
@@ -311,12 +314,17 @@ type Entry struct {
 }
 
 // Entries returns the results with the given outcome, or all results if outcome is empty. The worst is first.
+// [replay.KindRecovered] counts as an outcome of its own.
 func (r *Replay) Entries(outcome string) []Entry {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	var entries []Entry
 	for position, kept := range r.results {
-		if outcome == "" || kept.rank.Outcome == outcome {
+		own := kept.rank.Outcome
+		if kept.isRecovered {
+			own = replay.KindRecovered
+		}
+		if outcome == "" || outcome == own {
 			entries = append(entries, Entry{Key: kept.key, position: position})
 		}
 	}

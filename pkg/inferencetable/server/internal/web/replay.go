@@ -6,7 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -158,6 +160,12 @@ func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
+// outcomeLabel is the word for an outcome in a replay's title, tabs and badges.
+func outcomeLabel(outcome string) string {
+	labels := map[string]string{replay.OutcomeFailedBefore: "failed both times", replay.OutcomeNew: "not compared"}
+	return cmp.Or(labels[outcome], outcome)
+}
+
 func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
 	newLink := func(label, outcome string, count int) link {
 		return link{
@@ -167,9 +175,12 @@ func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
 		}
 	}
 	links := []link{newLink("all", "", saved.Report.Requests)}
-	for _, outcome := range replay.Outcomes {
-		if count := saved.Report.Outcomes[outcome]; count > 0 {
-			links = append(links, newLink(outcome, outcome, count))
+	counts := map[string]int{replay.KindRecovered: saved.Report.Recovered}
+	maps.Copy(counts, saved.Report.Outcomes)
+	counts[replay.OutcomeNew] -= saved.Report.Recovered
+	for _, outcome := range append(slices.Clone(replay.Outcomes), replay.KindRecovered) {
+		if counts[outcome] > 0 {
+			links = append(links, newLink(outcomeLabel(outcome), outcome, counts[outcome]))
 		}
 	}
 	return links

@@ -121,6 +121,34 @@ func TestReplayNamesARequestThatSucceedsNow(t *testing.T) {
 	}
 }
 
+func TestReplayTabsUseTheWordsOfTheTitle(t *testing.T) {
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case strings.Contains(string(body), "broken"):
+			http.Error(w, "no", http.StatusInternalServerError)
+		case strings.Contains(string(body), "mute"):
+			_, _ = io.WriteString(w, chatResponse(""))
+		default:
+			_, _ = io.WriteString(w, chatResponse("So"))
+		}
+	}))
+	defer model.Close()
+	store := newStore()
+	for i, input := range []string{"broken", "mute", "mute", "mended", "mended", "mended"} {
+		x := newChat(i, input, "")
+		x.Status, x.Failed = http.StatusInternalServerError, new(true)
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+	report := c.compare("/compare", model.URL)
+	report.assertContains(": 1 failed both times, 2 not compared, 3 recovered")
+	for tab, want := range map[string][]string{
+		"failed both times 1": {"broken"}, "not compared 2": {"mute", "mute"}, "recovered 3": {"mended", "mended", "mended"},
+	} {
+		assertEqual(t, tab, c.get(report.find(`href="([^"]*)">`+tab+`<`)).findAll(`"row-input"[^>]*>([^<]*)`), want)
+	}
+}
+
 func TestResendUsesTheModelThatTheUserChanged(t *testing.T) {
 	modelURL, requests := startRecorder(t, chatResponse("So"))
 	x := newNamedChats(1)[0]

@@ -164,15 +164,15 @@ func (s *savedReplay) Title() string {
 	if report.Compared() > 0 {
 		counts = append(counts, format.Part(report.Changed(), report.Compared())+" changed")
 	}
-	failed, failedBefore := report.Outcomes[replay.OutcomeFailed], report.Outcomes[replay.OutcomeFailedBefore]
-	switch {
-	case failedBefore > 0:
-		counts = append(counts,
-			fmt.Sprintf("%s failed (%s also before)", format.Count(failed+failedBefore), format.Count(failedBefore)))
-	case failed > 0:
-		counts = append(counts, format.Count(failed)+" failed")
-	case report.Compared() == 0 && report.Recovered == 0:
+	for _, outcome := range []string{replay.OutcomeFailed, replay.OutcomeFailedBefore} {
+		if count := report.Outcomes[outcome]; count > 0 {
+			counts = append(counts, format.Count(count)+" "+outcomeLabel(outcome))
+		}
+	}
+	if count := report.Outcomes[replay.OutcomeNew] - report.Recovered; count == report.Requests {
 		counts = append(counts, "nothing to compare")
+	} else if count > 0 {
+		counts = append(counts, format.Count(count)+" "+outcomeLabel(replay.OutcomeNew))
 	}
 	if report.Recovered > 0 {
 		counts = append(counts, format.Count(report.Recovered)+" recovered")
@@ -283,7 +283,7 @@ type resultSummary struct {
 func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	replayed := pair.replayed
 	summary := resultSummary{
-		Label:   replayed.Outcome,
+		Label:   outcomeLabel(replayed.Outcome),
 		Verdict: verdicts[replayed.Outcome],
 		Input:   table.Excerpt(cmp.Or(replayed.Input, replayed.Path)),
 	}
@@ -299,8 +299,8 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	case replay.OutcomeSame:
 		summary.Class = "success"
 	case replay.OutcomeNew:
-		if pair.recorded != nil && replay.IsRecovered(pair.recorded, replayed) {
-			summary.Label, summary.Class = "recovered", "success"
+		if replayed.ChangeKind == replay.KindRecovered {
+			summary.Label, summary.Class = replay.KindRecovered, "success"
 			summary.Verdict = "The request failed before, and succeeds now."
 		}
 	default:
