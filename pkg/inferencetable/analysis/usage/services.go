@@ -111,7 +111,8 @@ func (c Component) findOutages(share Measure, affected func(Totals) int64) []Out
 	if min(ongoing.Affected, int64(recent.Logged)) >= minOutageRequests {
 		outages = append(outages, ongoing)
 	}
-	if whole.Share() >= MaxFailureRate && (outages == nil || whole.Affected > ongoing.Affected) {
+	isSeveral := min(whole.Affected, int64(c.Logged)) >= minOutageRequests
+	if isSeveral && whole.Share() >= MaxFailureRate && (outages == nil || whole.Affected > ongoing.Affected) {
 		outages = append(outages, whole)
 	}
 	return outages

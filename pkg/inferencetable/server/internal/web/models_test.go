@@ -49,7 +49,7 @@ func (p page) modelRows() []string {
 func newModelsStore() *memoryStore {
 	store := newStore()
 	store.addRequests("a-well", time.Hour, 21, 1)
-	store.addRequests("failing", time.Hour, 20, 1)
+	store.addRequests("failing", time.Hour, 40, 2)
 	store.addRequests("just-broken", 5*time.Hour, 96, 0)
 	store.addRequests("just-broken", 2*time.Hour, 1, 1)
 	store.addRequests("just-broken", time.Minute, 3, 2)
@@ -79,7 +79,7 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 	const silent = " Silent No request in this time range | "
 
 	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
-		"failing default Failing 5 % of 20 requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 0 % | 40 ms | unknown | 0",
+		"failing default Failing 5 % of 40 requests failed | 21 Dec 11:10 UTC | 40 | 5 % | 0 % | 40 ms | unknown | 0",
 		"just-broken default Failing 3 of the last 4 requests failed | 21 Dec 12:09 UTC | " +
 			"100 | 3 % | 0 % | 40 ms | unknown | 0",
 		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | | 76",
@@ -91,6 +91,14 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 		"two-hops default | 21 Dec 11:10 UTC | predictor 1 transformer 1 | 0 % 0 % | 0 % 0 % | " +
 			"40 ms 40 ms | unknown unknown | 0",
 	})
+}
+
+func TestOneFailureDoesNotMakeAModelFail(t *testing.T) {
+	for failures, want := range map[int]bool{1: false, 2: true} {
+		store := newStore()
+		store.addRequests("shop", time.Hour, 15, failures)
+		assertEqual(t, "failing", strings.Contains(newClient(t, store).get("/models").modelRows()[0], "Failing"), want)
+	}
 }
 
 func TestModelsOfATeam(t *testing.T) {
@@ -154,7 +162,7 @@ func TestModelsLeadToTheirDetails(t *testing.T) {
 	c := newClient(t, newModelsStore())
 	p := c.get("/models?since=7d")
 
-	assertEqual(t, "failures", c.get(p.find(`href="([^"]*)">5 % of`)).rowInputs(), []string{"failing"})
+	assertEqual(t, "failures", c.get(p.find(`href="([^"]*)">5 % of`)).rowInputs(), []string{"failing", "failing"})
 	assertEqual(t, "silent", c.get(p.find(`href="([^"]*)">since-weeks`)).rowInputs(), []string{"since-weeks"})
 	c.get(p.find(`href="([^"]*)">76<`)).assertContains("Missing events of no-rows", "76 missing")
 	c.get(p.find(`href="([^"]*)">no-rows`)).assertContains("Missing events of no-rows")
@@ -166,17 +174,21 @@ func TestModelsLeadToTheRequestsThatTheyCount(t *testing.T) {
 	store.addRequests("", time.Hour, 7, 0)
 	store.addRequests("mixed", 5*time.Hour, 9, 1)
 	store.addRequests("mixed", time.Minute, 3, 2)
-	store.addRequests("mixed", time.Minute, 1, 1)[0].Component = "transformer"
-	store.addRequests("shed", time.Minute, 1, 1)[0].SampledRate = new(int64(10))
+	for _, x := range store.addRequests("mixed", time.Minute, 4, 2) {
+		x.Component = "transformer"
+	}
+	for _, x := range store.addRequests("shed", time.Minute, 4, 2) {
+		x.SampledRate = new(int64(10))
+	}
 	c := newClient(t, store)
 	p := c.get("/models")
 
 	for label, want := range map[string]int{
 		"Unknown service":                       7,
 		"2 of the last 3 requests failed":       2,
-		"100 % of 1 transformer request failed": 1,
+		"50 % of 4 transformer requests failed": 2,
 		"25 % of 12 requests failed":            3,
-		"100 % of ~10 requests failed":          1,
+		"50 % of ~40 requests failed":           2,
 	} {
 		assertEqual(t, label, len(c.get(p.find(`href="([^"]*)">`+label)).rowInputs()), want)
 	}
