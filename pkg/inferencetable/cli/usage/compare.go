@@ -40,7 +40,7 @@ func (f *compareFlags) addTo(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&f.values, "compare", "", "compare two Revisions, or two values of the last --by column, given as "+
 		"`OLD,NEW`. Without a value, the baseline is the oldest Revision that served at the same time, or else the "+
-		"previous one. For another column, it is the group with the most requests")
+		"one that was replaced. For another column, it is the group with the most requests")
 	flags.Lookup("compare").NoOptDefVal = allValues
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
 		"with --compare, exit with 1 if a candidate is worse, and with 2 if the result is inconclusive")
@@ -130,7 +130,7 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 		for _, m := range pair.Measures {
 			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {
 				values := m.Describe(currency)
-				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, values[0], values[1], m.Verdict)
+				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, values[0], values[1], pair.Label(m.Verdict))
 			}
 		}
 		fmt.Fprintln(w)

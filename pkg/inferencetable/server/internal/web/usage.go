@@ -327,7 +327,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	field := query.By[len(query.By)-1]
 	if field != "revision" {
 		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
-			compareParameter, "")
+			compareParameter, "", table.WithoutParameter, "") // The hop that a bill leaves out has Revisions too.
 		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
 	}
 	values := r.filter.options.Get(compareParameter)

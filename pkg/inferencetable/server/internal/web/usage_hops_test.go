@@ -72,6 +72,7 @@ func TestUsageCountsAtEitherHop(t *testing.T) {
 	inner := c.get(apart.find(innerLinkPattern))
 	inner.assertContains("Requests <b>32</b>", "Cost <b>6.00 EUR</b>", "Cost by team", "leaves out 20 requests")
 	inner.assertLacks("The total may", "Count at")
+	assertEqual(t, "comparison", inner.find(`href="([^"]*)">Compare Revisions`), "/usage?_by=revision&_measure=failure_rate")
 	var listed []int
 	for _, target := range inner.findAll(usageLinkPattern) {
 		listed = append(listed, len(c.get(target).rowInputs()))
@@ -130,7 +131,9 @@ func TestCompareShowsWhatServedSideBySide(t *testing.T) {
 	c := newClient(t, store)
 
 	const verdict = `<summary><span class="badge[^>]*>([^<]*)`
-	assertEqual(t, "verdict after the rollout", c.get("/usage?_by=revision").find(verdict), "no difference")
+	assertEqual(t, "verdict after the rollout", c.get("/usage?_by=revision").find(verdict),
+		"no difference while both served")
+	c.get("/usage?_by=revision").assertLacks(">no difference<")
 	for _, names := range []string{"shop-00001,shop-0002", "shop-0001,shop-00002", "a,b"} {
 		p := c.get("/usage?_by=revision&_compare=" + names)
 		p.assertContains("No such Revision")
