@@ -48,7 +48,7 @@ func newListRow(x *table.Exchange) listRow {
 	row.isLabel = make(map[[2]string]bool)
 	for _, score := range x.Scores {
 		row.isLabel[[2]string{score.Name, score.Label}] = true
-		if score.Explanation != "" {
+		if score.Explanation != "" && !score.IsWithdrawn() {
 			row.explanations[score.Name] = append(row.explanations[score.Name], score.Explanation)
 		}
 	}
@@ -215,7 +215,7 @@ func newListColumns(prices *usage.Prices, scores, attributes []string) []listCol
 		storedColumns("namespace", "service", "component", "model", "input", "output", "duration_ms"),
 		storedColumns("input_tokens", "output_tokens"),
 		costColumns(prices),
-		storedColumns("sampled_rate", "user_id", "session_id", "correlation_id"),
+		storedColumns("sampled_rate", "user_id", "session_id", "correlation_id", "request_omitted", "response_omitted"),
 	)
 	for _, name := range scores {
 		value := func(x listRow) any { return x.score(name) }

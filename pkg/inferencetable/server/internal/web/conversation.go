@@ -31,7 +31,7 @@ func conversationPath(id string) string {
 
 // conversationURL returns the URL of a conversation's page. at is one turn's time, where the search for others starts.
 func conversationURL(filter urlFilter, id string, at time.Time) string {
-	return filter.url(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
+	return filter.pageURL(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
 }
 
 const (
@@ -317,7 +317,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	}
 	view.MissesMatch = marker != nil && !marker.HasMarked()
 	view.Period, view.AllDaysURL = c.period, r.filter.url(conversationPath(c.id))
-	view.ListURL = r.filter.url("/")
+	view.ListURL = r.filter.pageURL("/")
 	view.ExchangesURL = urlFilter{}.url("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, allTime)
 	view.CompareURL = compareConversationURL(c.id)
 	view.HTMLURL = conversationPath(c.id) + "/download.html"

@@ -195,7 +195,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exch
 
 	view := exchangeView{
 		Exchange: x,
-		ListURL:  filter.url("/"),
+		ListURL:  filter.pageURL("/"),
 		Request:  newBodyView(requestBody(x), current == jsonFormat),
 		Response: newBodyView(responseBody(x), current == jsonFormat || current == rowsFormat),
 	}

@@ -35,6 +35,8 @@ type urlFilter struct {
 	// page is the path that the filter menus link to. options are that page's own parameters, which the links keep.
 	page    string
 	options url.Values
+	// position has the pairs of URL parameters that select a page of the list.
+	position []string
 }
 
 // parseURLFilter parses a page's conditions, time range and _sort. It ignores other parameters that start with "_".
@@ -46,6 +48,9 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 
 	var err error
 	filter := urlFilter{parameters: parameters, page: "/"}
+	if before, since := query.Get(beforeParameter), query.Get(pausedParameter); len(before+since) < maxFilterBytes {
+		filter.position = []string{beforeParameter, before, pausedParameter, since}
+	}
 	if filter.period, err = parseTimeRange(parameters, now); err != nil {
 		return filter, err
 	}

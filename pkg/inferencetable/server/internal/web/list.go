@@ -76,6 +76,8 @@ type listView struct {
 	// AsOf is the key of the latest exchange that the list may have, and NewExchanges counts the newer exchanges not shown.
 	AsOf         string
 	NewExchanges int
+	// Since is the start of the range as an absolute time.
+	Since string
 	// Losses links to the missing events of the time range. It is hidden if its label is empty.
 	Losses link
 	// LostBodies links to the requests whose bodies were lost. The team UI shows it instead of Losses.
@@ -92,6 +94,8 @@ type listRow struct {
 	Summary string
 	// Warning is "cut off" or "refused" if the model did not finish the latest answer.
 	Warning string
+	// Omission says why the row lacks its input or its output.
+	Omission string
 	// Duration is the formatted latency of Latest alone, not of the whole conversation.
 	Duration string
 	// Tokens is the total token count, and TokenParts its breakdown, such as "12 in, 34 out".
@@ -133,7 +137,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	case r.filter.isSorted():
 		page, sortedNext, err = querySortedList(r.endingAt(asOf), hits)
 	default:
-		if query, err = parseListQuery(r); err == nil {
+		if query, err = parseListQuery(r, asOf); err == nil {
 			page, err = queryList(r, query, hits)
 		}
 	}
@@ -148,6 +152,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	view := newListView(r.filter, query, page, isPaused)
 	if isPaused {
 		view.ToggleURL, view.Headers = resumedURL(r), newSortHeaders(r.keepingPause())
+		view.IsPaused = !r.URL.Query().Has(beforeParameter)
 	}
 	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
@@ -158,19 +163,22 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		}
 	}
 	view.Form = newListForm(r, page.Conversations)
-	view.AsOf = cmp.Or(formatKey(asOf), view.AsOf)
+	view.AsOf, view.Since = formatKey(asOf), r.filter.fixedSince()
 	view.Download = newDownloadMenu(r)
-	if !view.IsLive { // The links of a live list outlast its rows, so app.js adds the key.
-		view.Download = newDownloadMenu(r, table.SinceParameter, r.filter.fixedSince(), asOfParameter, view.AsOf)
+	pinned := r.pinnedRange(asOf)
+	if !view.IsLive { // The links of a live list outlast its rows, so app.js pins them.
+		view.Download, view.TotalURL = newDownloadMenu(r, pinned...), r.filter.url("/total", pinned...)
 	}
 	view.HasPrices = s.prices != nil
 	if next := cmp.Or(sortedNext, formatKey(page.Next)); next != "" {
-		view.OlderURL = r.filter.url("/", beforeParameter, next, asOfParameter, cmp.Or(formatKey(page.AsOf), view.AsOf))
+		// A further page is paused, so that it knows the range to go back to.
+		since := cmp.Or(r.URL.Query().Get(pausedParameter), r.filter.period.since, pausedByDefault)
+		view.OlderURL = r.filter.url("/", append(pinned, beforeParameter, next, pausedParameter, since)...)
 	}
 	if len(page.Conversations) == 0 {
 		view.EmptyMessage = explainEmptyList(r)
 	}
-	if query.Before == nil && query.AsOf != nil {
+	if query.Before == nil && query.AsOf != nil && r.URL.Query().Has(asOfParameter) {
 		if view.NewExchanges, err = countAfter(r, *query.AsOf); err != nil {
 			return err
 		}
@@ -252,13 +260,12 @@ func atLeast(isLowerBound bool) string {
 	return ""
 }
 
-func parseListQuery(r *request) (table.ConversationQuery, error) {
-	before, beforeErr := r.keyParameter(beforeParameter)
-	asOf, asOfErr := r.keyParameter(asOfParameter)
+func parseListQuery(r *request, asOf *table.Key) (table.ConversationQuery, error) {
+	before, err := r.keyParameter(beforeParameter)
 	query := table.ConversationQuery{
 		Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
 	}
-	return query, errors.Join(beforeErr, asOfErr)
+	return query, err
 }
 
 // listsExchanges reports whether the list shows a row per exchange, as it does for a text search or one conversation.
@@ -329,7 +336,6 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		TotalURL:    filter.url("/total"),
 		Headers:     newSortHeaders(filter),
 		IsByCost:    filter.sort == costSort,
-		IsPaused:    isPaused,
 		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
 		Unreadable:  newUnreadableView(page.Unreadable),
 		SummedSince: page.Since,
@@ -337,9 +343,6 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	if view.IsLive {
 		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
 		view.TotalURL = filter.url("/total", liveParameter, "true")
-	}
-	if len(page.Conversations) > 0 {
-		view.AsOf = page.Conversations[0].Latest.Key().String()
 	}
 	for _, conversation := range page.Conversations {
 		view.Rows = append(view.Rows, newListRow(filter, conversation))
@@ -385,9 +388,10 @@ func newListForm(r *request, rows []table.Conversation) filterForm {
 func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
-		URL:      filter.url(exchangePath(latest.Key())),
+		URL:      filter.pageURL(exchangePath(latest.Key())),
 		Latest:   latest,
 		Warning:  finishWarning(latest),
+		Omission: describeMissingBodies(latest),
 		Duration: formatDuration(latest.DurationMS),
 		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest.Metadata),
@@ -447,6 +451,25 @@ func finishWarning(x *table.Exchange) string {
 		}
 	}
 	return ""
+}
+
+// describeMissingBodies says why an exchange has no input or no output to show, or returns "".
+func describeMissingBodies(x *table.Exchange) string {
+	lacksInput := x.Input == "" && x.RequestOmitted != ""
+	lacksOutput := x.Output == "" && x.ResponseOmitted != ""
+	var sentences []string
+	switch {
+	case lacksInput && lacksOutput && x.RequestOmitted == x.ResponseOmitted:
+		return describeOmission("body", x.RequestOmitted)
+	case lacksInput:
+		sentences = append(sentences, describeOmission("request", x.RequestOmitted))
+	case x.Input == "" && x.RequestBytes == nil:
+		sentences = append(sentences, "No request event has arrived.")
+	}
+	if lacksOutput {
+		sentences = append(sentences, describeOmission("response", x.ResponseOmitted))
+	}
+	return strings.Join(sentences, " ")
 }
 
 // newRowTags returns links that narrow the filter to metadata attributes.

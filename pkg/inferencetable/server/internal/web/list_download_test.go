@@ -198,10 +198,10 @@ func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
 	assertEqual(t, "lines", strings.Split(c.get(c.get("/").downloadURL("CSV")).body, "\n"), []string{
 		"\ufefftime,status,failed,cancelled,error_type,namespace,service,component,model,input,output,duration_ms," +
 			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id," +
-			"score.tone,score.tone_explanation,team",
-		"2026-12-21T11:10:30.000Z,200,false,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,1,ada,,id/0001," +
+			"request_omitted,response_omitted,score.tone,score.tone_explanation,team",
+		"2026-12-21T11:10:30.000Z,200,false,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,1,ada,,id/0001,,," +
 			"-0.5,'=rude | curt,",
-		"2026-12-21T10:10:30.000Z,200,true,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,1,,,id/0000,,,risk",
+		"2026-12-21T10:10:30.000Z,200,true,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,1,,,id/0000,,,,,risk",
 		"",
 	})
 	c.get(pathOf(failed)).assertLacks("_OTHER")

@@ -8,6 +8,8 @@ package web
 import (
 	"fmt"
 	"iter"
+	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
@@ -33,11 +35,11 @@ func formatKey(key *table.Key) string {
 	return key.String()
 }
 
-// listAsOf returns the key of the latest exchange that the list may have, on any page and in its download. It returns
-// nil for an empty table, and for the first page of the newest exchanges, whose first row says it.
+// listAsOf returns the key of the latest exchange that the list may have, on any page and in its download, or nil for
+// an empty time range. It ignores the conditions, because a download can add exchanges that the list omits.
 func listAsOf(r *request) (*table.Key, error) {
 	asOf, err := r.keyParameter(asOfParameter)
-	if isNewest := !r.filter.isSorted() && !r.URL.Query().Has(beforeParameter); isNewest || asOf != nil || err != nil {
+	if asOf != nil || err != nil {
 		return asOf, err
 	}
 	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
@@ -57,6 +59,20 @@ func (r request) endingAt(key *table.Key) *request {
 		r.filter.Until = (key.Time + 1).Time()
 	}
 	return &r
+}
+
+// pinnedRange returns the URL parameters of a range that neither the clock nor a new request moves.
+func (r *request) pinnedRange(asOf *table.Key) []string {
+	if asOf == nil || asOf.Time.Time().Before(r.filter.Since) {
+		return nil // The list is empty.
+	}
+	until := r.endingAt(asOf).filter.Until.In(r.now.Location()).Format(time.RFC3339Nano)
+	return []string{table.SinceParameter, r.filter.fixedSince(), table.UntilParameter, until}
+}
+
+// pageURL is like url, and keeps the page of the list: for the links to a row's details, and for those back.
+func (f urlFilter) pageURL(path string, pairs ...string) string {
+	return f.url(path, slices.Concat(f.position, pairs)...)
 }
 
 // maxPageOverflow bounds the extra rows of a full page. Rows that share the last key must stay on the page, because the

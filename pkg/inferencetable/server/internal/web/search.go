@@ -50,7 +50,7 @@ func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
 	if len(hit.Snippets) > 0 {
 		// The chat format shows only messages, so a match elsewhere in a body links to the JSON format.
 		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
-			row.URL = filter.url(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
+			row.URL = filter.pageURL(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
 		}
 		row.URL += "#" + markup.MatchAnchor
 	}

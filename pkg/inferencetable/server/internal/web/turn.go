@@ -115,6 +115,8 @@ type turnFormatter struct {
 	hasInstructions map[int]bool
 	// warmUp is the number of the last turn that requested no output, or 0.
 	warmUp int
+	// hasUnknown is true after a turn whose request is not stored.
+	hasUnknown bool
 }
 
 func newTurnFormatter(filter urlFilter, limits turnLimits, marker *markup.Marker) *turnFormatter {
@@ -141,7 +143,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 		Exchange: x,
 		URL:      f.filter.url(exchangePath(x.Key())),
 		TraceURL: traceURL(x.TraceID),
-		Notes:    describeRequest(turn),
+		Notes:    f.describeRequest(turn),
 		ToolsMS:  turn.ToolsMS,
 		Scores:   newScoresView(x, f.filter, turnScoreLimits, f.hasThumbs),
 	}
@@ -402,10 +404,13 @@ func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTo
 	}
 }
 
-func describeRequest(turn *transcript.Turn) []string {
+func (f *turnFormatter) describeRequest(turn *transcript.Turn) []string {
+	f.hasUnknown = f.hasUnknown || turn.Relation == transcript.Unknown
 	var notes []string
 	addNote := func(format string, arguments ...any) { notes = append(notes, fmt.Sprintf(format, arguments...)) }
 	switch relation := turn.Relation; {
+	case relation == transcript.Starts && f.hasUnknown:
+		addNote("May continue a turn whose request is not stored.")
 	case relation == transcript.Starts && turn.Number > 1:
 		addNote("Begins a new history, without the messages above.")
 	case relation == transcript.Continues && turn.Parent != turn.Number-1:

@@ -310,8 +310,9 @@ function setUpDownloads(status) {
     report("Preparing the download…");
     try {
       const url = new URL(link.href);
-      const { asOf } = document.getElementById("exchanges").dataset;
+      const { asOf, since } = document.getElementById("exchanges").dataset;
       if (asOf) url.searchParams.set("_as_of", asOf);
+      if (since) url.searchParams.set("since", since);
       const response = await fetchOK(url);
       const name = response.headers.get("Content-Disposition").match(/filename=(.+)/)[1];
       const href = URL.createObjectURL(await response.blob());
