@@ -104,8 +104,8 @@ func (p Pair) describeQuiet() string {
 		p.Candidate.Value, format.Time(p.quietSince))
 }
 
-// isOrdered reports whether the user's names or Knative's numbers, as in shop-00002, show that the baseline is the older
-// side. Otherwise it may really be the canary.
+// isOrdered reports whether the user's names or Knative's numbers, as in shop-00002, show that the baseline is the
+// older side. Otherwise it may really be the canary.
 func (c *Comparison) isOrdered(pair Pair) bool {
 	earlier, later := revisionNumber(pair.Baseline.Value), revisionNumber(pair.Candidate.Value)
 	return c.isNamed || (c.Field == revisionField && 0 < earlier && earlier < later)

@@ -155,8 +155,8 @@ func (h *history) serveAlone(r *deployed, requests int, tagged *deployed) {
 	}
 }
 
-// split gives next a share of the traffic until it has had some requests. Unless that is the larger share, it never gets
-// ten in a row, which would look like a switch with draining pods.
+// split gives next a share of the traffic until it has had some requests. Unless that is the larger share, it never
+// gets ten in a row, which would look like a switch with draining pods.
 func (h *history) split(previous, next *deployed, share float64, requests int) {
 	h.steps = append(h.steps, fmt.Sprintf("%s+%s×%d@%g", previous.name, next.name, requests, share))
 	for end, run := next.requests+requests, 0; next.requests < end; {

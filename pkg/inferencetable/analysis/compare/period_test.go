@@ -193,7 +193,8 @@ func TestQuickRollbackComparesAllRequests(t *testing.T) {
 	failed := func(x *table.Exchange) { x.Failed = new(true) }
 	for _, requests := range []int{3, 10, 19, 20} {
 		rows := roll(rand.New(rand.NewPCG(1, 2)), failed, phase{100, 0}, phase{requests, 1}, phase{150, 0})
-		if pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]; pair.Verdict != Worse || *pair.Measures[0].Baseline != 250 {
+		pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]
+		if pair.Verdict != Worse || *pair.Measures[0].Baseline != 250 {
 			t.Errorf("%d requests: got %q beside %g requests", requests, pair.Summary, *pair.Measures[0].Baseline)
 		}
 	}

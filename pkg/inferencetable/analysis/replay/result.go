@@ -64,8 +64,8 @@ type Result struct {
 // KindRecovered is the change_kind of a request that the model failed when it was recorded, and has answered now.
 const KindRecovered = "recovered"
 
-// isRecovered reports whether a result has [KindRecovered]. A job's acknowledgement, plain text or an empty value may be
-// no answer, and so may JSON without predictions from a known API.
+// isRecovered reports whether a result has [KindRecovered]. A job's acknowledgement, plain text or an empty value may
+// be no answer, and so may JSON without predictions from a known API.
 func isRecovered(recorded, replayed *table.Exchange) bool {
 	if !recorded.HasFailed() || recorded.IsCancelled() || replayed.Status == http.StatusAccepted {
 		return false

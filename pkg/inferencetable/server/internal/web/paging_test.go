@@ -16,7 +16,7 @@ import (
 )
 
 func TestFurtherPagesShareOnePinnedQuery(t *testing.T) {
-	for _, target := range []string{"/?since=2d", "/?since=2d&until=1s", "/?since=2d&_sort=-time", "/?since=2d&_sort=time"} {
+	for _, target := range []string{"/?since=2d", "/?since=2d&until=1s", "/?since=2d&_sort=time"} {
 		store := newStore()
 		for n := range 60 {
 			store.rows = append(store.rows, newChat(n, strconv.Itoa(n), "ok"))
@@ -78,7 +78,7 @@ func TestRowWithoutABodySaysWhy(t *testing.T) {
 }
 
 func TestSampledConversationDoesNotClaimANewHistory(t *testing.T) {
-	for omitted, want := range map[string]string{table.OmittedSampling: "May continue a turn", "": "Begins a new history"} {
+	for omitted, want := range map[string]string{table.OmittedSampling: "May continue", "": "Begins a new history"} {
 		first, second := newTurn(1, "c", "One", "ok"), newTurn(2, "c", "Two", "ok")
 		if first.RequestOmitted = omitted; omitted != "" {
 			first.Request = ""

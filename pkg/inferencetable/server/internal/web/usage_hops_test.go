@@ -72,7 +72,8 @@ func TestUsageCountsAtEitherHop(t *testing.T) {
 	inner := c.get(apart.find(innerLinkPattern))
 	inner.assertContains("Requests <b>32</b>", "Cost <b>6.00 EUR</b>", "Cost by team", "leaves out 20 requests")
 	inner.assertLacks("The total may", "Count at")
-	assertEqual(t, "comparison", inner.find(`href="([^"]*)">Compare Revisions`), "/usage?_by=revision&_measure=failure_rate")
+	assertEqual(t, "comparison", inner.find(`href="([^"]*)">Compare Revisions`),
+		"/usage?_by=revision&_measure=failure_rate")
 	var listed []int
 	for _, target := range inner.findAll(usageLinkPattern) {
 		listed = append(listed, len(c.get(target).rowInputs()))
