@@ -169,7 +169,7 @@ func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[
 		requests = slices.All(s.during(query.Filter))
 	}
 	revision := slices.Index(revisionNames, query.Filter.Only(revisionField))
-	hasBoth := len(query.Filter.Where[revisionField]) == len(revisionNames)
+	hasBoth := revision < 0
 	return func(yield func(*table.Exchange, error) bool) {
 		var x table.Exchange
 		rows := 0

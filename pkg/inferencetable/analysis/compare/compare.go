@@ -198,7 +198,8 @@ func New(
 			pair.isPast = true
 			pair.Summary += " The gate ignores this, because a later rollout began from it."
 		} else if m.candidate.isEarlier && !m.candidate.isAncestor {
-			stop, err := c.findStop(ctx, querier, m.candidate, c.queryEnd())
+			latest := slices.MaxFunc(m.scope.sides, func(a, b *Side) int { return a.lastRequest.Compare(b.lastRequest) })
+			stop, err := c.findStop(ctx, querier, m.candidate, latest.lastRequest)
 			if err != nil {
 				return nil, err
 			}

@@ -432,6 +432,14 @@ func TestGateNeedsBothSides(t *testing.T) {
 	}
 }
 
+func TestIdleServiceRetiresNoCanary(t *testing.T) {
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	rows := slices.Concat(steady("a-1", 900, 0, 9), steady("a-2", 300, 0, 3, slow), steady("a-3", 600, 3, 9))
+	if isWorse, err := compareRevisions(t, rows, "", "").Gate(); !isWorse {
+		t.Errorf("got the error %v, want a-2 to be worse, because its events may only be late", err)
+	}
+}
+
 func TestGateIgnoresOnlyACanaryThatHasStopped(t *testing.T) {
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	for name, test := range map[string]struct {

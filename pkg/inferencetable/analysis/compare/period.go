@@ -69,15 +69,11 @@ func (s Side) during(period Period) Side {
 
 // choosePeriod returns the time range in which to compare the two sides. findSpans must have run for both.
 func (c *Comparison) choosePeriod(m match) Period {
-	earlier, later := m.baseline, m.candidate
-	if earlier.firstRequest.After(later.firstRequest) {
-		earlier, later = later, earlier
-	}
 	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
-	since := later.firstRequest
+	since := slices.MaxFunc([]time.Time{m.baseline.firstRequest, m.candidate.firstRequest}, time.Time.Compare)
 	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
-	firstStop := slices.MinFunc([]time.Time{earlier.lastRequest, later.lastRequest}, time.Time.Compare)
-	wentOn := earlier.lastRequest.Sub(later.lastRequest).Abs() > sameMoment
+	firstStop := slices.MinFunc([]time.Time{m.baseline.lastRequest, m.candidate.lastRequest}, time.Time.Compare)
+	wentOn := m.baseline.lastRequest.Sub(m.candidate.lastRequest).Abs() > sameMoment
 	if wentOn && !firstStop.Before(since) && firstStop.Before(until) {
 		until = firstStop.Add(time.Microsecond)
 	}

@@ -52,9 +52,10 @@ func (s *silence) String() string {
 // checkSilence records in pair whether one of its sides has stopped before the other, or before a third Revision.
 func (c *Comparison) checkSilence(ctx context.Context, querier table.Querier, m match, pair *Pair) (err error) {
 	wentOnUntil := m.baseline.lastRequest
-	isThird := func(s *Side) bool { return !slices.Contains(c.names[:], s.Value) }
-	if c.isNamed && c.Field == revisionField && slices.ContainsFunc(m.scope.sides, isThird) {
-		wentOnUntil = c.queryEnd()
+	if c.isNamed && c.Field == revisionField {
+		if wentOnUntil, err = findLastRequest(ctx, querier, m.candidate.Filter.With(revisionField, "")); err != nil {
+			return err
+		}
 	}
 	if pair.silence, err = c.findStop(ctx, querier, m.candidate, wentOnUntil); err == nil && pair.silence == nil {
 		pair.silence, err = c.findStop(ctx, querier, m.baseline, m.candidate.lastRequest)
