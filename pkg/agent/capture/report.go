@@ -25,6 +25,8 @@ type ReportData struct {
 	// UnsplitSinceLastReport is true if a connection counted in Unsplit was open at any time since the last report.
 	UnsplitSinceLastReport bool `json:"unsplitSinceLastReport,omitempty"`
 	Final                  bool `json:"final"`
+
+	Rules ReportRules `json:"rules"`
 }
 
 func (c *Capture) setReportBuilder(builder *event.Builder) {
@@ -100,7 +102,8 @@ func (c *Capture) newReportLocked(stats delivery.Stats) *event.Event {
 		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
 		Final:                  c.hasSentFinalReport,
 	}
+	report.Rules, c.areRulesReported = c.rules, true
 	c.reportedOffEvents = report.Filtered[event.FilteredOff]
-	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and booleans.
+	data, _ := json.Marshal(report) // Cannot fail: the report contains only plain values.
 	return c.reportBuilder.Report(data, uuid.New().String(), time.Now())
 }

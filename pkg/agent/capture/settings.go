@@ -203,11 +203,11 @@ func (c *Capture) applySettings() {
 	// Settings that turn logging off do not name a sink. The sender keeps its configuration, so that the pending events
 	// and the final report still go to the previous sink.
 	if !settings.Off {
-		c.sender.Configure(c.deliveryConfig())
+		rules := newReportRules(settings, builder.Rules())
 		if settings.Profile == agentconfig.ProfileKServe {
 			builder = nil // KServe's logger has no report events.
 		}
-		c.setReportBuilder(builder)
+		c.switchDelivery(settings, builder, rules)
 	}
 	lacksKey := len(c.settingsStore.Current().Redact.Pseudonyms) > 0 && c.keyErr != nil
 	if lacksKey {

@@ -22,9 +22,9 @@ func (b *Builder) IsLarge(e *Event) bool {
 }
 
 // CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body, and for
-// a usage event, whose data is no body.
+// a usage event or a report, whose data is no body.
 func CanShorten(e *Event) bool {
-	return !hasKServeProfile(e) && !IsUsage(e)
+	return !hasKServeProfile(e) && !IsUsage(e) && !IsReport(e)
 }
 
 // OmittedReason returns the attribute omitted, or an empty string.
