@@ -60,10 +60,32 @@ func TestAmendmentWithoutMountCreatesNoRevision(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "sidenote-pseudonyms")
 	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms, []string{"userid", "sessionid"})
+	c.assertCondition("pseudonyms", apis.ConditionReady, "False", "models/iris", "Revision iris-00002", "drop the attributes")
 
 	c.deployNewImage("iris")
 	c.convergeUntilReady("iris")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
+	c.assertCondition("pseudonyms", apis.ConditionReady, "True")
+	c.assertCondition("pseudonyms", v1beta1.AgentCurrent, "True")
+}
+
+func TestAmendmentNamesEachRevisionWithoutPseudonyms(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.putNamespace(testNamespace, inProduction)
+	c.patchBinding(bindingName, rolloutOnNextChange)
+	c.forgetSettingsVersion("iris", 2)
+	c.config.Agent.Image = upgradedImage
+	c.restartControllers()
+	c.deployImage("model:v2", routeTo(2))
+
+	c.putExample("pseudonyms.md", "pseudonyms")
+	c.putExample("bind-services.md", "privacy")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition("pseudonyms", v1beta1.AgentCurrent, "False/PseudonymKeyMissing",
+		"Revision iris-00002 are outdated, and omit all bodies", "Revision iris-00003 do not mount the Secret")
+	c.assertSubjects("pseudonyms", "models/iris NotBound")
+	c.assertCondition("privacy", apis.ConditionReady, "True")
+	c.assertCondition("privacy", v1beta1.AgentCurrent, "True")
 }
 
 func TestAmendmentNamesThePseudonymsThatNoLoggerHas(t *testing.T) {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package loggerbinding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -142,7 +143,8 @@ func (s *subject) evaluateAmendment(
 	ctx context.Context, b bindingView,
 ) (status bindingsv1beta1.SubjectStatus, isLogged bool) {
 	s.desiredAgent = s.match.LoggedService.DesiredAgent(ctx, config.FromContext(ctx))
-	var frozen *v1beta1.Problem
+	var frozen, keyless *v1beta1.Problem
+	needsKey := len(b.Logger().Redact.Rules().Pseudonyms) > 0 && !s.match.Decision.Yields(b.Binding)
 	visit := func(name string, agent *sidecar.ContainerOptions) {
 		if !s.desiredAgent.CanRun(agent) {
 			return
@@ -150,6 +152,10 @@ func (s *subject) evaluateAmendment(
 		isLogged = true
 		if frozen == nil {
 			frozen = sidecar.FindRootMismatch(name, agent, s.desiredAgent)
+		}
+		if mismatch := sidecar.FindPseudonymMismatch(name, agent, s.desiredAgent); mismatch != nil && needsKey {
+			keyless = cmp.Or(keyless, mismatch)
+			s.problems.Add(v1beta1.AgentCurrent, mismatch.Reason, mismatch.Err)
 		}
 	}
 	visit(sidecar.DescribeTemplate(s.service), templateAgent(s.service))
@@ -167,6 +173,8 @@ func (s *subject) evaluateAmendment(
 				WithRemedy("ask its owner to add them, or to exclude the service"))
 	case frozen != nil:
 		result = notBound(frozen.Reason, frozen.Err)
+	case keyless != nil:
+		result = notBound(keyless.Reason, keyless.Err)
 	case s.desiredAgent.ValidSettings() == nil && !s.match.IsRestricted(config.FromContext(ctx)):
 		// Under a restriction, the sidecars stop logging instead.
 		result = notBound("LoggerInvalid", fixable.Errorf("its logger is invalid, so its sidecars keep their last settings").
