@@ -18,6 +18,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/webhook"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 const onlyIris = "spec: {subject: {selector: {matchLabels: {app: iris}}}}"
@@ -41,7 +42,7 @@ func TestWebhookWarnsOfTakeover(t *testing.T) {
 		"a lower rank":    {NewClusterBinding("later", otherSink), ""},
 		"a lower scope":   {NewLoggerBinding("audit", otherSink), ""},
 		"only a ban":      {NewClusterBinding("audit", "spec: {logger: {payload: None}}"), ""},
-		"its own sink":    {NewClusterBinding("company", otherSink), ""},
+		"its own sink":    {NewClusterBinding("company", otherSink), "ends the sink http://sink.example for 2 services"},
 		"other namespace": {NewClusterBinding("audit", otherSink, "spec: {namespaceSelector: {matchLabels: {a: b}}}"), ""},
 	})
 }
@@ -59,8 +60,8 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 		"a team's higher rank":      {NewLoggerBinding("a"), replaced},
 		"a team's lower rank":       {NewLoggerBinding("z", onlyIris), ""},
 		"a team's amendment":        {NewLoggerBinding("a", amends, withBan), ""},
-		"its own change":            {NewLoggerBinding(bindingName, withSink, onlyIris), ""},
-		"becomes an amendment":      {NewLoggerBinding(bindingName, amends), ""},
+		"its own change":            {NewLoggerBinding(bindingName, withRedact, withCostCenter, onlyIris), ""},
+		"becomes an amendment":      {NewLoggerBinding(bindingName, amends), "ends logging for 1 service: models/iris"},
 		"an audit's restrictions":   {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored for models/iris,"},
 		"an audit's attributes":     {NewClusterBinding("audit", withSink), "the attributes in LoggerBinding tags will be ignored"},
 	})
@@ -68,7 +69,7 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 	c.put(NewClusterBinding("audit"))
 	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
 		"an audit gets a sink": {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored"},
-		"an audit amends":      {NewClusterBinding("audit", withBan, amends), ""},
+		"an audit amends":      {NewClusterBinding("audit", withBan, amends), "ends logging for 1 service: models/noisy"},
 		"a ban that holds":     {NewLoggerBinding("quiet", amends, withBan), ""},
 	})
 
@@ -87,7 +88,7 @@ func TestWebhookNamesTheServicesThatABindingStartsToLog(t *testing.T) {
 	const starts = "will start to log models/noisy, which no binding logs now"
 	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
 		"a lifted ban that logs":   {NewClusterBinding("privacy", optOut, "spec: {effect: Log}"), starts},
-		"a lifted ban that amends": {NewClusterBinding("privacy", optOut, amends), ""},
+		"a lifted ban that amends": {NewClusterBinding("privacy", optOut, amends), "ends payload: None in"},
 		"a new binding":            {NewLoggerBinding("z"), starts},
 		"a wider selector":         {NewLoggerBinding(bindingName), starts},
 		"the same services":        {NewLoggerBinding("z", onlyIris), ""},
@@ -95,6 +96,53 @@ func TestWebhookNamesTheServicesThatABindingStartsToLog(t *testing.T) {
 
 	c.setOptInLabel(testNamespace, "false")
 	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{"no opt-in": {NewClusterBinding("audit"), ""}})
+}
+
+func TestWebhookWarnsOfWhatAnEditEnds(t *testing.T) {
+	const (
+		none     = "spec: {selector: {matchLabels: {app: none}}}"
+		all      = "spec: {selector: null}"
+		billing  = "spec: {logger: {usageEvents: true}}"
+		userID   = "spec: {logger: {redact: {pseudonyms: [userid]}}}"
+		email    = "spec: {logger: {redact: {values: [email]}}}"
+		both     = " for 2 services: models/iris; models/noisy"
+		teamSink = "spec: {logger: {sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default, namespace: models}}}}"
+	)
+	for name, test := range map[string]struct {
+		team, stored []string
+		edit, want   string
+	}{
+		"a typo in a ban":       {nil, []string{amends, withBan}, none, "ends payload: None in ClusterLoggerBinding p" + both},
+		"a typo in a redaction": {nil, []string{amends, withRedact}, none, "ends redact in ClusterLoggerBinding p (salary)" + both},
+		"a replaced list": {
+			[]string{withBan, withEffectLog}, []string{amends, userID}, "spec: {logger: {redact: {pseudonyms: [sessionid]}}}", "p (userid)" + both,
+		},
+		"an exception":           {nil, []string{amends, email}, "spec: {logger: {redact: {keep: [a@b.example]}}}", "ends redact in"},
+		"a typo in an audit":     {[]string{none}, []string{withSink}, none, "ends logging" + both},
+		"an audit loses its url": {nil, []string{withSink}, "spec: {logger: {url: null}}", "ends the sink http://audit.example" + both},
+		"an audit ends the bill": {[]string{billing}, []string{none}, all, "ends usageEvents" + both},
+		"a secret in a URL": {
+			nil, []string{"spec: {logger: {url: 'http://a.example/secret?key=1'}}"}, withSink, "ends the sink http://a.example for",
+		},
+		"rules shrink below their limit": {
+			[]string{withPattern("A", 60000), withEffectLog}, []string{amends, withPattern("B", 60000)}, withPattern("B", 1000), "ends payload: None in",
+		},
+
+		"another binding has the rule": {[]string{withRedact, withEffectLog}, []string{amends, withRedact}, none, ""},
+		"a ban covers the rule":        {[]string{withBan, withEffectLog}, []string{amends, withRedact}, none, ""},
+		"nothing is logged":            {[]string{none}, []string{amends, withBan}, none, ""},
+		"one more rule":                {nil, []string{amends, withRedact}, email, ""},
+		"the sink gets its name":       {nil, nil, teamSink, ""},
+		"a sample of the responses":    {nil, nil, `spec: {logger: {mode: response, sampling: {percent: "5"}}}`, ""},
+	} {
+		c := newFakeCluster(t)
+		stored := NewClusterBinding("p", test.stored...)
+		c.put(NewClusterBinding("team", test.team...))
+		c.put(stored)
+		edited := fixture.Patched(stored, test.edit)
+		edited.Generation++
+		assertWarnings(t, apis.WithinUpdate(c.withTakeoverReview(), stored), map[string]warningTest{name: {edited, test.want}})
+	}
 }
 
 // withTakeoverReview returns a context in which validation finds the Knative Services iris and noisy.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/metadata"
@@ -21,19 +22,23 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	servingclient "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // takeoverTimeout limits the search for services. The API server waits 10 s for the whole admission request.
 const takeoverTimeout = 4 * time.Second
 
-// TakeoverReviewer warns of a binding that starts to log Knative Services, replaces a team's binding, overrules one, or
-// takes Knative Services away from another sink.
+// TakeoverReviewer warns of a binding that starts to log Knative Services, replaces a team's binding or overrules one,
+// and of one that ends their logging, their sink, a restriction or their usage events.
 type TakeoverReviewer struct {
 	BindingResolver binding.Resolver
 	// Client lists the Knative Services. Bindings rarely change, so that costs less than a cache.
 	Client metadata.Interface
+	// InferenceServices lists Sidenote's InferenceServices, if any of those Knative Services belongs to one.
+	InferenceServices servingclient.InferenceServicesGetter
 }
 
 // Review is a Review of package bindings/v1beta1. Each warning names the services that it concerns.
@@ -51,10 +56,13 @@ func (r TakeoverReviewer) Review(ctx context.Context, object metav1.Object) (war
 
 	services, err := r.findLosses(ctx, proposed)
 	if err != nil {
-		warn(fmt.Sprintf("could not check whether this binding replaces or overrules another (%v)", err))
+		warn(fmt.Sprintf("could not check whether this binding replaces, overrules or ends anything (%v)", err))
 	}
 	for loss, names := range services {
 		slices.Sort(names)
+		if loss.isCounted {
+			loss.before += strutil.Count(len(names), "service") + ": "
+		}
 		warn(loss.before + v1beta1.JoinTruncated(names) + loss.after) // A FieldError sorts its messages.
 	}
 	return warnings
@@ -63,28 +71,36 @@ func (r TakeoverReviewer) Review(ctx context.Context, object metav1.Object) (war
 // loss is the text of a warning, before and after the names of the services.
 type loss struct {
 	before, after string
+	// isCounted puts the number of the services before their names.
+	isCounted bool
 }
 
 // describeLosses returns the warnings about one service.
-func describeLosses(proposed selection.Binding, takeover binding.Takeover) (losses []loss) {
+func describeLosses(proposed selection.Binding, change selection.Change) (losses []loss) {
 	const amend = "; to only add restrictions or attributes, set effect: Amend"
+	add := func(before, after string) { losses = append(losses, loss{before: before, after: after}) }
 	switch {
-	case takeover.StartsLogging:
-		losses = append(losses, loss{"this binding will start to log ", ", which no binding logs now" + amend})
-	case takeover.ChangesSink:
-		losses = append(losses, loss{fmt.Sprintf("the sink of %s will get no more events of ", takeover.Replaced),
-			", because this binding takes precedence and has another sink" + amend})
-	case takeover.Replaced != nil:
-		losses = append(losses, loss{fmt.Sprintf("the logger of %s will no longer apply to ", takeover.Replaced),
-			", because this binding takes precedence" + amend})
+	case change.After == nil:
+	case change.Before == nil:
+		add("this binding will start to log ", ", which no binding logs now"+amend)
+	case proposed.Is(*change.Before) || !proposed.Is(*change.After):
+	case change.EndsSink && !change.Before.Spec.OnlyRestricts(): // The owner of such a binding expects no events.
+		add(fmt.Sprintf("the sink of %s will get no more events of ", change.Before),
+			", because this binding takes precedence and has another sink"+amend)
+	case !change.Before.IsClusterScoped():
+		add(fmt.Sprintf("the logger of %s will no longer apply to ", change.Before),
+			", because this binding takes precedence"+amend)
 	}
-	for _, part := range takeover.Ignored {
+	for _, part := range change.Ignored {
 		const overrules = "takes precedence, and names its sink or has one outside the namespace"
-		cause := fmt.Sprintf(", because %s %s; ask its owner to exclude them", takeover.Winner, overrules)
-		if proposed.Is(*takeover.Winner) {
+		cause := fmt.Sprintf(", because %s %s; ask its owner to exclude them", change.After, overrules)
+		if proposed.Is(*change.After) {
 			cause = ", because this binding " + overrules + amend
 		}
-		losses = append(losses, loss{part + " will be ignored for ", cause})
+		add(part+" will be ignored for ", cause)
+	}
+	for _, part := range change.Ends {
+		losses = append(losses, loss{before: "this change ends " + part + " for ", isCounted: true})
 	}
 	return losses
 }
@@ -93,30 +109,47 @@ func describeLosses(proposed selection.Binding, takeover binding.Takeover) (loss
 func (r TakeoverReviewer) findLosses(ctx context.Context, proposed selection.Binding) (map[loss][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
-	services := r.Client.Resource(servingv1.SchemeGroupVersion.WithResource("services")).Namespace(proposed.Namespace)
-	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		return services.List(ctx, options)
-	})
 
 	cfg := config.FromContextOrDefaults(ctx)
-	type resolverPair struct{ before, after binding.NamespaceResolver }
-	resolvers := make(map[string]resolverPair)
+	comparison := selection.NewComparison(cfg, proposed)
+	resolvers := make(map[string]binding.NamespaceResolver)
 	losses := make(map[loss][]string)
-	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) (err error) {
-		service := &servingv1.Service{ObjectMeta: object.(*metav1.PartialObjectMetadata).ObjectMeta}
-		pair, isKnown := resolvers[service.Namespace]
+	hasComponents := false
+	visit := func(item runtime.Object) (err error) {
+		object := item.(metav1.Object)
+		resolver, isKnown := resolvers[object.GetNamespace()]
 		if !isKnown {
-			if pair.before, err = r.BindingResolver.ForNamespace(service.Namespace, cfg.Logger); err != nil {
+			if resolver, err = r.BindingResolver.ForNamespace(object.GetNamespace(), cfg.Logger); err != nil {
 				return err
 			}
-			pair.after = pair.before.With(proposed, cfg.Logger)
-			resolvers[service.Namespace] = pair
+			resolvers[object.GetNamespace()] = resolver
 		}
-		takeover := binding.FindTakeover(proposed, pair.before.Resolve(service), pair.after.Resolve(service), cfg)
-		for _, loss := range describeLosses(proposed, takeover) {
-			losses[loss] = append(losses[loss], service.Namespace+"/"+service.Name)
+		hasComponents = hasComponents || selection.IsOwnedBySidenote(object)
+		for name, change := range comparison.Compare(resolver.Namespace, object) {
+			for _, loss := range describeLosses(proposed, change) {
+				losses[loss] = append(losses[loss], object.GetNamespace()+"/"+name)
+			}
 		}
 		return nil
-	})
+	}
+
+	services := r.Client.Resource(servingv1.SchemeGroupVersion.WithResource("services")).Namespace(proposed.Namespace)
+	if err := visitAll(ctx, services.List, visit); err != nil || !hasComponents {
+		return losses, err
+	}
+	err := visitAll(ctx, r.InferenceServices.InferenceServices(proposed.Namespace).List, visit)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return losses, nil // Their CRD is optional, and the permission comes with it.
+	}
 	return losses, err
+}
+
+// visitAll calls visit for each object of a list, which it reads in pages.
+func visitAll[List runtime.Object](
+	ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), visit func(runtime.Object) error,
+) error {
+	listPage := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		return list(ctx, options)
+	}
+	return pager.New(listPage).EachListItem(ctx, metav1.ListOptions{}, visit)
 }

@@ -29,6 +29,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/client/injection/client"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
@@ -48,8 +49,9 @@ func NewValidationController(ctx context.Context, watcher configmap.Watcher) *co
 		bindingsv1beta1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &bindingsv1beta1.ClusterLoggerBinding{},
 	}
 	takeovers := TakeoverReviewer{
-		BindingResolver: binding.NewResolver(ctx),
-		Client:          metadata.NewForConfigOrDie(injection.GetConfig(ctx)),
+		BindingResolver:   binding.NewResolver(ctx),
+		Client:            metadata.NewForConfigOrDie(injection.GetConfig(ctx)),
+		InferenceServices: client.Get(ctx).ServingV1beta1(),
 	}
 	withValidationContext := func(ctx context.Context) context.Context {
 		ctx = configStore.ToContext(ctx)

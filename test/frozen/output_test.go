@@ -51,6 +51,7 @@ func (d description) addOutput(t *testing.T) {
 	d.addTaggedKeys("output find .snippets[]", "json", reflect.TypeFor[table.Snippet]())
 	d.addTaggedKeys("output check ", "json", reflect.TypeFor[clicheck.Report]())
 	d.addTaggedKeys("output list ", "json", reflect.TypeFor[clicheck.Inventory]())
+	d.addTaggedKeys("output list ", "json", reflect.TypeFor[clicheck.Preview]())
 	d.addTaggedKeys("output drift ", "json", reflect.TypeFor[drift.Result]())
 	d.addTaggedKeys("output replay ", "json", reflect.TypeFor[replay.Report]())
 	d.addTaggedKeys("output compare .pairs[]", "json", reflect.TypeFor[compare.Pair]())

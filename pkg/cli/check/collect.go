@@ -132,6 +132,8 @@ func (c *collector) readModels(s *Snapshot) {
 		get(c, &s.LLMSettings, resource{"", "v1", "configmaps"}, s.Namespace, llmConfigName)
 	}
 	c.readManagedModels(s)
+	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,
+		withLabels("serving.knative.dev/routingState!=reserve"))
 	list(c, &s.LLMServices, resource{kserveGroup, "v1alpha2", "llminferenceservices"}, s.Namespace)
 	list(c, &s.Pods, resource{"", "v1", "pods"}, s.Namespace)
 	listSelected(c, &s.Deployments, resource{"apps", "v1", "deployments"}, s.Namespace,
@@ -163,8 +165,6 @@ func (c *collector) readManagedModels(s *Snapshot) {
 	listEach(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
 	listEach(c, &s.InferenceServices, resource{serving.GroupName, "v1beta1", "inferenceservices"}, s.Namespace)
 	list(c, &s.KnativeServices, resource{"serving.knative.dev", "v1", "services"}, s.Namespace)
-	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,
-		withLabels("serving.knative.dev/routingState!=reserve"))
 }
 
 // allNamespaces is passed in place of a namespace name to list a resource in every namespace.

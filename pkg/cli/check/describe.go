@@ -40,7 +40,7 @@ func describeEvents(settings agentconfig.Settings) string {
 	if headers := settings.OptOutHeaders(); len(headers) > 0 {
 		description += "; the header " + strings.Join(headers, " or ") + " omits bodies"
 	}
-	if rules := describeRules(settings.Redact); rules != "" && settings.Payload != agentconfig.PayloadNone {
+	if rules := strings.Join(settings.Redact.Names(), ", "); rules != "" && settings.Payload != agentconfig.PayloadNone {
 		description += "; redacts " + rules
 	}
 	if names := settings.Redact.Pseudonyms; len(names) > 0 {

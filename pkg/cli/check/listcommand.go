@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -28,8 +29,11 @@ cannot be held to them.
 The command reads only the cluster's objects, and calls no pod. To see whether
 events arrive, run "sidenote check".
 
+With -f, it lists the Knative Services that the bindings in a file would change.
+A ClusterLoggerBinding implies -A.
+
 The exit status is 2 if the list may be incomplete, for example for want of a
-permission, and otherwise 0.`
+permission, 1 if the bindings of -f would end anything, and otherwise 0.`
 
 const listExample = `  # List all models of the cluster:
   sidenote list -A
@@ -43,6 +47,7 @@ func NewListCommand() *cobra.Command {
 		cluster  kube.Flags
 		isAll    bool
 		selector string
+		files    []string
 		format   outputflag.Format
 	)
 	cmd := &cobra.Command{
@@ -60,6 +65,9 @@ func NewListCommand() *cobra.Command {
 			client, err := cluster.NewClient()
 			if err != nil {
 				return err
+			}
+			if len(files) > 0 {
+				return runPreview(cmd, client, files, options.Selector, format)
 			}
 			if !isAll {
 				options.Namespace = client.Namespace()
@@ -79,7 +87,46 @@ func NewListCommand() *cobra.Command {
 	format.AddTo(cmd, "the models are the items of one object")
 	cmd.Flags().BoolVarP(&isAll, "all-namespaces", "A", false, "list the models of all namespaces")
 	cmd.Flags().StringVarP(&selector, "selector", "l", "", "label `selector` that a model must match, as in kubectl")
+	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "`file` with bindings to preview, or - for standard input")
 	return cmd
+}
+
+func runPreview(
+	cmd *cobra.Command, client *kube.Client, files []string, selector labels.Selector, format outputflag.Format,
+) error {
+	if len(files) > 1 {
+		return errors.New("--filename must be given once: put all bindings into one file")
+	}
+	filename, input := files[0], cmd.InOrStdin()
+	if filename != "-" {
+		file, err := os.Open(filename)
+		if err != nil {
+			return fmt.Errorf("--filename: %w", err)
+		}
+		defer file.Close()
+		input = file
+	}
+	bindings, err := ReadBindings(input, client.Namespace())
+	if err != nil {
+		return fmt.Errorf("--filename %s: %w", filename, err)
+	}
+
+	stop := progress.StartSpinner("Reading the cluster")
+	preview, err := PreviewBindings(cmd.Context(), client, bindings, selector)
+	stop()
+	switch _, isRead := errors.AsType[*readError](err); {
+	case isRead || cmd.Context().Err() != nil:
+		return explainReadError(cmd.Context(), client, err)
+	case err != nil:
+		return err
+	case format.IsJSON():
+		err = writeJSON(cmd.OutOrStdout(), preview)
+	case len(preview.Items) > 0:
+		err = preview.WriteText(cmd.OutOrStdout())
+	case len(preview.Gaps) == 0:
+		cmd.PrintErrln("No service would change its logging, sink, restrictions, usageEvents, paths, mode or sampling.")
+	}
+	return cmp.Or(err, preview.Err())
 }
 
 func printInventory(cmd *cobra.Command, inventory *Inventory, format outputflag.Format, namespace string) (err error) {

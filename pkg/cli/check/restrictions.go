@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
@@ -76,14 +75,4 @@ func (m *kserveModel) checkScheme() []Result {
 			withRemedy("With the next deployment, begin %s with sidenote+, as in sidenote+http://. KServe's agent "+
 				"then sends nothing.", m.urlSource()),
 	}
-}
-
-// describeRules returns a phrase such as "salary, email, BADGE". It omits the expressions, which can be long.
-func describeRules(rules agentconfig.Redact) string {
-	names := slices.Concat(rules.Fields, rules.Values)
-	for _, pattern := range rules.Patterns {
-		name, _, _ := strings.Cut(pattern, "=")
-		names = append(names, name)
-	}
-	return strings.Join(names, ", ")
 }

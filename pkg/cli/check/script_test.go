@@ -60,6 +60,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	locate                 print the namespaces of the tables of demo, and why there may be more
 //	list                   print the models of all namespaces; n=NAMESPACE, l=LABEL and json are the command's flags,
 //	                       and rules prints only the keys rules and unenforced
+//	preview                print what the bindings of the input would change, and the exit status; it takes l=LABEL
 //	status                 print the exit status of a check, which takes max-pods=N
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
@@ -116,6 +117,8 @@ func TestScripts(t *testing.T) {
 				return fmt.Sprintf("tables: %v, gap: %v", found.Namespaces, found.Gap)
 			case "list":
 				return runScriptedList(t, cluster, d)
+			case "preview":
+				return runScriptedPreview(t, cluster, d)
 			case "status":
 				var snapshot *check.Snapshot
 				var err error
@@ -212,6 +215,25 @@ func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestD
 	var out strings.Builder
 	mustSucceed(t, inventory.WriteText(&out, options.Namespace == ""))
 	return out.String() + strings.Join(inventory.Gaps, "\n")
+}
+
+func runScriptedPreview(t *testing.T, cluster *scriptedCluster, d *datadriven.TestData) string {
+	var label string
+	d.MaybeScanArgs(t, "l", &label)
+	selector, err := labels.Parse(label)
+	mustSucceed(t, err)
+
+	bindings, err := check.ReadBindings(strings.NewReader(d.Input), "demo")
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	preview, err := check.PreviewBindings(t.Context(), cluster, bindings, selector)
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	var out strings.Builder
+	mustSucceed(t, preview.WriteText(&out))
+	return fmt.Sprintf("%sstatus %d: %v", &out, exitstatus.Of(preview.Err()), preview.Err())
 }
 
 func mustSucceed(t *testing.T, err error) {

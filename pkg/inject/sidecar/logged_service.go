@@ -158,14 +158,7 @@ func (s LoggedService) HasSinkRefWithoutNamespace(loggerConfig *config.Logger) b
 
 // configuredDestinations is like Destinations, but does not default the namespace of refs.
 func (s LoggedService) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
-	switch {
-	case s.Logger.Sink != nil:
-		sink = s.Logger.Sink.DeepCopy()
-	case s.Logger.URL != nil:
-		sink = &duckv1.Destination{URI: s.Logger.URL}
-	default:
-		sink = loggerConfig.DefaultSink.DeepCopy()
-	}
+	sink = s.Logger.Destination(loggerConfig).DeepCopy()
 	if s.Logger.Delivery != nil {
 		deadLetterSink = s.Logger.Delivery.DeadLetterSink.DeepCopy()
 	}

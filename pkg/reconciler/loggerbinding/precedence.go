@@ -14,7 +14,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
-	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
@@ -50,10 +50,11 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
 	}
 	if s.match != nil {
-		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.Logger(), Sink: b.Status.Sink}
+		loggerConfig := config.FromContext(ctx).Logger
+		sink := selection.NewSink(b.Logger().Destination(loggerConfig), s.service.Namespace, b.Status.Sink)
 		switch {
-		case !binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger):
-		case overridden.Logger.UsageEvents && !s.match.Logger.UsageEvents:
+		case !sink.Is(selection.NewSink(s.match.Logger.Destination(loggerConfig), s.service.Namespace, s.match.Sink)):
+		case b.Logger().UsageEvents && !s.match.Logger.UsageEvents:
 			err.Message += ", and sends no usage events"
 			err.Remedy = fmt.Sprintf("set usageEvents: true in %q", s.match.Binding.Name)
 		default:

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -35,6 +36,16 @@ type Redact struct {
 // IsZero reports whether there is no rule. Exceptions alone are none.
 func (r Redact) IsZero() bool {
 	return len(r.Fields)+len(r.Values)+len(r.Patterns)+len(r.Pseudonyms) == 0
+}
+
+// Names returns the fields, the values and the names of the patterns, whose expressions can be long or secret.
+func (r Redact) Names() []string {
+	names := slices.Concat(r.Fields, r.Values)
+	for _, pattern := range r.Patterns {
+		name, _, _ := strings.Cut(pattern, "=")
+		names = append(names, name)
+	}
+	return names
 }
 
 // Validate returns an error that names the invalid rule, or nil.

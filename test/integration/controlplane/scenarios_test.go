@@ -63,6 +63,7 @@ var namespacedScenarios = []scenario{
 	{name: "validation errors", run: testValidationErrors},
 	{name: "twins run the same model", run: testTwinScripts},
 	{name: "twins run the same model after random steps", run: testRandomTwins},
+	{name: "edits that end something warn", run: testEditsThatEndSomething},
 }
 
 // clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.

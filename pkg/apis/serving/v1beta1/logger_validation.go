@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package v1beta1
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -54,6 +55,14 @@ func (s *LoggerSpec) Resolve(
 	}
 
 	return loggerspec.Resolve(spec, object, policy)
+}
+
+// Destination returns the logger's sink, or else the cluster's default. The result must not be modified.
+func (s *LoggerSpec) Destination(loggerConfig *config.Logger) *duckv1.Destination {
+	if s.Sink == nil && s.URL != nil {
+		return &duckv1.Destination{URI: s.URL}
+	}
+	return cmp.Or(s.Sink, &loggerConfig.DefaultSink)
 }
 
 // ToSpec returns the fields that package loggerspec reads, in its types.

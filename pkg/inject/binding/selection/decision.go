@@ -30,6 +30,7 @@ import (
 // For Sidenote's InferenceService, a LoggerBinding takes part only if it amends. Without the namespace's opt-in, only
 // a ClusterLoggerBinding that amends does.
 type Namespace struct {
+	object    metav1.Object
 	bindings  []Binding
 	isOptedIn bool
 	// ownsDefaultSink is true if the cluster's default sink is an object in the namespace.
@@ -40,6 +41,7 @@ type Namespace struct {
 // the cluster's default sink, or nil if that is a URL.
 func NewNamespace(namespace metav1.Object, bindings []Binding, defaultSink *duckv1.KReference) Namespace {
 	n := Namespace{
+		object:          namespace,
 		isOptedIn:       IsOptedIn(namespace),
 		ownsDefaultSink: defaultSink != nil && cmp.Or(defaultSink.Namespace, namespace.GetName()) == namespace.GetName(),
 	}
@@ -100,10 +102,14 @@ func (d Decision) IgnoredAttributes() (descriptions []string) {
 
 // Decide combines the bindings for a Knative Service. For one of Sidenote's InferenceServices, use DecideComponent.
 func (n Namespace) Decide(service metav1.Object) Decision {
+	return n.Combine(n.selected(service))
+}
+
+func (n Namespace) selected(service metav1.Object) []Binding {
 	if !n.isOptedIn || IsOwnedBySidenote(service) {
-		return Decision{}
+		return nil
 	}
-	return n.Combine(n.filter(func(b Binding) bool { return b.Selects(service) }))
+	return n.filter(func(b Binding) bool { return b.Selects(service) })
 }
 
 // Combine is Decide for a Knative Service that the given bindings select, regardless of the namespace's opt-in.
@@ -123,12 +129,20 @@ func (n Namespace) Combine(selected []Binding) Decision {
 // DecideComponent combines the bindings for a component of one of Sidenote's InferenceServices. That has its own
 // logger, so there is no winner.
 func (n Namespace) DecideComponent(isvc *v1beta1.InferenceService, component v1beta1.ComponentType) Decision {
-	d := Decision{Selected: byRank(n.filter(func(b Binding) bool {
+	return combineForComponent(n.selectedForComponent(isvc, component))
+}
+
+func (n Namespace) selectedForComponent(isvc *v1beta1.InferenceService, component v1beta1.ComponentType) []Binding {
+	return n.filter(func(b Binding) bool {
 		if b.Amends() {
 			return (n.isOptedIn || b.IsClusterScoped()) && b.SelectsComponent(isvc, component)
 		}
 		return n.isOptedIn && b.IsClusterScoped() && b.Selects(isvc)
-	}))}
+	})
+}
+
+func combineForComponent(selected []Binding) Decision {
+	d := Decision{Selected: byRank(selected)}
 	d.addUp()
 	return d
 }

@@ -1,0 +1,43 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check_test
+
+import (
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+)
+
+func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
+	const (
+		binding = `{"apiVersion": "bindings.sidenote.dev/v1beta1", "kind": "ClusterLoggerBinding",
+"metadata": {"name": "NAME"}, "spec": {"logger": {}}}
+`
+		block = "apiVersion: bindings.sidenote.dev/v1beta1\nkind: ClusterLoggerBinding\nmetadata: {name: NAME}\n" +
+			"spec: {logger: {}}\n"
+	)
+	named := func(manifest, name string) string { return strings.Replace(manifest, "NAME", name, 1) }
+	file := named(block, "a") + "---\n" + named(block, "b")
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(file)
+	mustSucceed(t, err)
+
+	for name, content := range map[string]string{
+		"YAML":            file,
+		"CRLF":            strings.ReplaceAll(file, "\n", "\r\n"),
+		"byte order mark": "\ufeff" + file,
+		"UTF-16":          utf16,
+		"JSON":            named(binding, "a") + named(binding, "b"),
+		"a repeated name": file + "---\n" + named(block, "b"),
+	} {
+		got, err := check.ReadBindings(strings.NewReader(content), "demo")
+		if err != nil || len(got) != 2 || got[0].Name != "a" || got[1].Name != "b" {
+			t.Errorf("%s: got %v and the error %v, want the bindings a and b", name, got, err)
+		}
+	}
+}
