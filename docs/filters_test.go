@@ -64,6 +64,7 @@ func TestExampleFilters(t *testing.T) {
 		"getting-started.md my-subscriber":    teamResponses,
 		"brokers.md my-function":              {"response", "response/slow", "response/llm", "response/other-team"},
 		"language-models.md billing":          {"usage", "usage/hosted", "usage/refused"},
+		"bind-services.md report-archive":     {"report"},
 		"answers.md review":                   {"response/slow"},
 		"answers.md EXISTS verdict":           {"response/slow"},
 		"drift.md ai-platform-drift":          {"drift"},
