@@ -127,6 +127,16 @@ func waitForNextExchange(sink *agenttest.Sink, previousCount int) []agenttest.Ev
 	return sink.WaitForEvents(previousCount + 2)[previousCount:]
 }
 
+// waitForExchangeEvents is Sink.WaitForEvents without the reports, which follow each change of the rules.
+func waitForExchangeEvents(t *testing.T, sink *agenttest.Sink, count int) (events []agenttest.Event) {
+	t.Helper()
+	agenttest.Eventually(t, "the sink has the events of the exchanges", func() bool {
+		events = slices.DeleteFunc(sink.WaitForEvents(0), func(e agenttest.Event) bool { return e.Kind() == "report" })
+		return len(events) >= count
+	})
+	return events
+}
+
 // eventKinds returns the kinds of the events that the sink has received so far, in sequence order.
 func eventKinds(sink *agenttest.Sink) []string {
 	var kinds []string

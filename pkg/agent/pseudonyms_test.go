@@ -81,7 +81,7 @@ func TestPseudonymKeyIsReadAgain(t *testing.T) {
 			return s.Settings.AppliedAt.After(appliedAt) && !s.Settings.LacksPseudonymKey
 		})
 		postAsAda(h)
-		checkUser(t, waitForNextExchange(h.Sink, 2*(i+1)), 2, ada)
+		checkUser(t, waitForExchangeEvents(t, h.Sink, 2*(i+2))[2*(i+1):], 2, ada)
 	}
 	checkRuleCounts(t, h, `{rule="credentials",type="default"} 0`, `{rule="userid",type="pseudonym"} 4`)
 

@@ -262,7 +262,7 @@ func TestSettingsReachAnOpenConnection(t *testing.T) {
 	conn.Close()
 	h.WaitIdle()
 	var requests []agenttest.Event
-	for _, e := range h.Sink.WaitForEvents(4) {
+	for _, e := range waitForExchangeEvents(t, h.Sink, 4) {
 		if e.Kind() == "request" {
 			requests = append(requests, e)
 		}

@@ -174,10 +174,10 @@ func TestDynamicSettings(t *testing.T) {
 	waitForSettings := func(description, wantVersion string, wantBody bool) {
 		t.Helper()
 		agenttest.Eventually(t, description, func() bool {
-			previousCount := len(h.Sink.Events())
+			previousCount := len(waitForExchangeEvents(t, h.Sink, 0))
 			h.Post("/", `{"instances":[]}`)
 			h.WaitIdle()
-			events := h.Sink.Events()[previousCount:]
+			events := waitForExchangeEvents(t, h.Sink, 0)[previousCount:]
 			if len(events) == 0 {
 				return false
 			}
@@ -360,9 +360,9 @@ func TestUnknownFields(t *testing.T) {
 			h := newHarness(t, agenttest.WithArgs(args...), agenttest.WithSettings(test.arguments))
 			sendsBody := func(wantVersion string) (hasBody bool) {
 				agenttest.Eventually(t, "version "+wantVersion+" applies", func() bool {
-					previousCount := len(h.Sink.Events())
+					previousCount := len(waitForExchangeEvents(t, h.Sink, 0))
 					h.Post("/", `{"instances":[]}`)
-					e := waitForNextExchange(h.Sink, previousCount)[0]
+					e := waitForExchangeEvents(t, h.Sink, previousCount+2)[previousCount]
 					hasBody = len(e.Data()) > 0
 					return e.Attribute("version") == wantVersion
 				})
@@ -448,9 +448,9 @@ func TestStartWithInvalidFileOmitsPayloads(t *testing.T) {
 
 			updateConfigMapVolume(t, mountDir, "{}")
 			agenttest.Eventually(t, "the defaults apply", func() bool {
-				previousCount := len(h.Sink.Events())
+				previousCount := len(waitForExchangeEvents(t, h.Sink, 0))
 				h.Post("/", `{"instances":[]}`)
-				return waitForNextExchange(h.Sink, previousCount)[0].Attribute("omitted") == ""
+				return waitForExchangeEvents(t, h.Sink, previousCount+2)[previousCount].Attribute("omitted") == ""
 			})
 		})
 	}

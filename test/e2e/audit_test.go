@@ -80,7 +80,7 @@ spec:
 			}
 			assertAttributes(t, predict("private")["response"], map[string]string{"team": "care", "omitted": "policy"})
 			for _, event := range ns.receivedEvents("all") {
-				if event.Source() == "private" && len(event.Data()) > 0 {
+				if event.Source() == "private" && event.Kind() != "report" && len(event.Data()) > 0 {
 					t.Errorf("got the event %v, want no body", event)
 				}
 			}
