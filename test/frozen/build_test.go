@@ -85,6 +85,7 @@ func (d description) addEvents(t *testing.T) {
 		}
 	}
 	d.addKeys(cloudevent.KindReport, reflect.TypeFor[capture.ReportData]())
+	d.addKeys(cloudevent.KindReport+".rules", reflect.TypeFor[capture.ReportRules]())
 	d.addKeys(cloudevent.KindUsage, reflect.TypeFor[cloudevent.Usage]())
 	d.addKeys(cloudevent.KindScore, reflect.TypeFor[table.Score]())
 }
@@ -109,6 +110,8 @@ func jsonType(goType reflect.Type) string {
 		return "integer"
 	case kind == reflect.Float64:
 		return "number"
+	case goType == reflect.TypeFor[capture.ReportRules]():
+		return "object"
 	case kind == reflect.Struct:
 		return goType.String()
 	default:
