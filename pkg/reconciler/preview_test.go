@@ -329,7 +329,7 @@ func BenchmarkReview(b *testing.B) {
 			}
 			reviewer, edited := c.newReviewer(), NewClusterBinding("privacy", "spec: {logger: {redact: {fields: [bonus]}}}")
 			for b.Loop() {
-				if got := reviewer.Review(c.ctx, edited).Error(); !strings.Contains(got, fmt.Sprintf("for %d services", count)) {
+				if got := reviewer.Review(c.ctx, edited).Error(); !strings.Contains(got, fmt.Sprintf("and %d more", count-8)) {
 					b.Fatal(got)
 				}
 			}
