@@ -39,7 +39,7 @@ type ReportRules struct {
 
 func newReportRules(settings agentconfig.Settings, rules []redaction.Rule) ReportRules {
 	r := ReportRules{
-		Payload: settings.Payload, Mode: settings.Mode, UsageEvents: settings.UsageEvents,
+		Payload: settings.Payload, Mode: cmp.Or(settings.Mode, agentconfig.ModeAll), UsageEvents: settings.UsageEvents,
 		SamplingPercent: cmp.Or(settings.Sampling.Percent, 100),
 		SamplingOf:      cmp.Or(settings.Sampling.Of, agentconfig.SampleExchanges),
 		Unconfirmed:     settings.IsUnconfirmed,

@@ -125,7 +125,7 @@ func TestEachSetOfRulesIsReported(t *testing.T) {
 	c.Drain()
 
 	for i, report := range receivedReports(t, sink, 4) {
-		want := []string{`"salary"`, `"bonus"`, `"None"`, `"None"`}[i]
+		want := []string{`"salary"`, `"bonus"`, `"None"`, `"payload":"None","mode":"all"`}[i]
 		if !strings.Contains(string(report.Rules), want) || report.Final != (i == 3) {
 			t.Errorf("report %d: got final: %t and the rules %s, want %s", i, report.Final, report.Rules, want)
 		}
