@@ -48,6 +48,9 @@ func newReportRules(settings agentconfig.Settings, rules []redaction.Rule) Repor
 		OptOutHeaders:   len(settings.OptOutHeaders()),
 		SamplingBy:      min(len(settings.Sampling.By), 1),
 	}
+	if r.Payload != agentconfig.PayloadAll && r.Payload != agentconfig.PayloadUnconfirmed {
+		r.Payload = agentconfig.PayloadNone // An unknown value has that effect, and may have any length.
+	}
 	for _, source := range settings.Restrictions().Redact {
 		r.Keep += len(source.Keep)
 	}

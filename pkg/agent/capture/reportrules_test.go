@@ -121,7 +121,7 @@ func TestEachSetOfRulesIsReported(t *testing.T) {
 	sink.WaitForEvents(2)
 	update("{redact: {fields: [salary]}, metadata: {team: risk}}")
 	update("redact: {fields: [bonus]}")
-	update("payload: None")
+	update("payload: Unknown")
 	c.Drain()
 
 	for i, report := range receivedReports(t, sink, 4) {
