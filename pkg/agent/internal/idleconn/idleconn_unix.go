@@ -5,7 +5,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package delivery
+package idleconn
 
 import (
 	"cmp"
@@ -15,18 +15,16 @@ import (
 	"os"
 	"syscall"
 	"time"
-
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
-// writeIfIdle writes a request to a reused connection, and waits until the connection is readable. It returns
-// errStaleConnection without writing if EOF or an unsolicited response has arrived since the previous response.
-// deadline is the one that the caller has set on conn.
-func writeIfIdle(conn net.Conn, deadline time.Time, request *event.HTTPMessage) error {
+// Write calls write, and waits until the connection is readable. It returns [ErrStale] without calling write if EOF or
+// an unsolicited response has arrived since the previous response. deadline is the one that the caller has set on conn.
+// write must neither read from conn nor close it.
+func Write(conn net.Conn, deadline time.Time, write func() error) error {
 	tcpConn := conn
 	if tlsConn, ok := conn.(*tls.Conn); ok {
 		if !isTLSBufferEmpty(tlsConn, deadline) {
-			return errStaleConnection
+			return ErrStale
 		}
 		tcpConn = tlsConn.NetConn()
 	}
@@ -36,7 +34,7 @@ func writeIfIdle(conn net.Conn, deadline time.Time, request *event.HTTPMessage) 
 	}
 
 	// Before the runtime waits for a socket, it needs a read that returns EAGAIN. The idle check doubles as that read,
-	// which saves a system call per event. Returning false from the callback waits until the socket is readable, and
+	// which saves a system call per request. Returning false from the callback waits until the socket is readable, and
 	// then calls it again.
 	var writeErr error
 	hasWritten := false
@@ -47,12 +45,12 @@ func writeIfIdle(conn net.Conn, deadline time.Time, request *event.HTTPMessage) 
 
 		var buffer [1]byte
 		if _, err := syscall.Read(int(fd), buffer[:]); !errors.Is(err, syscall.EAGAIN) {
-			writeErr = errStaleConnection
+			writeErr = ErrStale
 			return true
 		}
 
 		hasWritten = true
-		writeErr = request.Write(conn)
+		writeErr = write()
 		return writeErr != nil
 	})
 	return cmp.Or(writeErr, waitErr)
