@@ -175,6 +175,15 @@ simulation: ## Check the promises of delivery in SEEDS (default 30000) random wo
 	go test -v -count=1 -timeout=2h -run='^TestRandomWorlds$$' ./pkg/agent/internal/delivery \
 		-worlds.first=$(FIRST) -worlds.count=$(SEEDS) -worlds.shrink
 
+.PHONY: wire
+wire: EXCHANGES := 20000
+wire: SEED := 1
+wire: ## Compare what clients, models and sinks see of this sidecar and of the program EARLIER, in random EXCHANGES.
+	$(if $(EARLIER),,$(error set EARLIER to the path of an earlier build of cmd/agent))
+	go build -o bin/agent ./cmd/agent
+	go test -tags=wire -v -count=1 -timeout=1h -run='^TestWireAgainstEarlierBuild$$' ./pkg/agent \
+		-wire.earlier=$(abspath $(EARLIER)) -wire.current=$(CURDIR)/bin/agent -wire.exchanges=$(EXCHANGES) -wire.seed=$(SEED)
+
 .PHONY: soak
 soak: SOAK_TIME ?= 1h
 soak: ## Repeat the fuzz and fault tests for SOAK_TIME (default 1h).
