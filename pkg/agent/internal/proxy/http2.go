@@ -112,11 +112,8 @@ func (p *Proxy) dialHTTP2(ctx context.Context, client net.Conn) (net.Conn, error
 		return conn, err
 	}
 
-	tlsConfig := p.relayTLSConfig.Clone() // The clone shares the sessions.
-	tlsConfig.ServerName, tlsConfig.NextProtos = target.Hostname(), []string{"h2", "http/1.1"}
-	secured := tls.Client(conn, tlsConfig)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		conn.Close()
+	secured, err := handshake(ctx, conn, p.relayTLSConfig, target.Hostname(), "h2", "http/1.1")
+	if err != nil {
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
 	p.modelProtocol.Store(secured.ConnectionState().NegotiatedProtocol)

@@ -30,6 +30,16 @@ type recordedBody interface {
 	AfterForward()
 }
 
+// unwrapBody returns the body on an HTTP/1 connection, and the recorder that reads it. Either can be nil.
+func unwrapBody(body io.ReadCloser) (*connBody, recordedBody) {
+	recorded, isRecorded := body.(recordedBody)
+	if isRecorded {
+		body = recorded.Unwrap()
+	}
+	direct, _ := body.(*connBody)
+	return direct, recorded
+}
+
 // shortcut copies the chunks of a stream from the model server's socket to the client's, past net/http. A stream's
 // state has left the CPU's caches by its next token, so each layer that a chunk passes is slow.
 //
@@ -51,24 +61,14 @@ type shortcut struct {
 }
 
 // newShortcut returns nil unless both connections carry the body in chunks of HTTP/1.1, without TLS.
-func (p *proxiedRequest) newShortcut() *shortcut {
+func (p *proxiedRequest) newShortcut(direct *connBody, recorded recordedBody) *shortcut {
 	isChunked := slices.Equal(p.response.TransferEncoding, []string{"chunked"}) && p.inbound.Proto == "HTTP/1.1"
 	hasTLS := p.inbound.TLS != nil || p.proxy.config.Target.Scheme != "http"
-	if !hasRawSockets || !isChunked || hasTLS {
+	if !hasRawSockets || !isChunked || hasTLS || direct == nil {
 		return nil
 	}
 
-	body := p.responseBody
-	recorded, isRecorded := body.(recordedBody)
-	if isRecorded {
-		body = recorded.Unwrap()
-	}
-	direct, isDirect := body.(*connBody)
-	if !isDirect {
-		return nil
-	}
-
-	s := &shortcut{model: direct.socket, client: clientFromContext(p.inbound.Context()).socket, recorded: recorded}
+	s := &shortcut{model: direct.conn.socket, client: direct.conn.client.socket, recorded: recorded}
 	s.from, s.to = rawConn(s.model.Conn), rawConn(s.client)
 	if s.from == nil || s.to == nil {
 		return nil

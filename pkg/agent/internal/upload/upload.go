@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package upload lets a request body pass an httputil.ReverseProxy, even if the model server responds before it has
+// Package upload lets a request body pass a reverse proxy, even if the model server responds before it has
 // read the body. The sidecar and queue-proxy both use it.
 package upload
 
