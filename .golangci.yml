@@ -4,7 +4,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, faults, kafka, kserve, llm, neighbours, release, scale, standard, stores, tls, trino, upgrade]
+  build-tags: [e2e, faults, kafka, kserve, llm, neighbours, release, scale, standard, stores, tls, trino, upgrade, wire]
   # Several checkouts on one machine may run the linter at the same time.
   allow-parallel-runners: true
 
