@@ -44,7 +44,7 @@ func TestPollWithoutAKeyTurnsLoggingOff(t *testing.T) {
 	c.assertEqual("status of the next poll", status, http.StatusNotModified)
 }
 
-// The sidecars of 15bcf525 and 6481613b would accept the answer that logging is off.
+// The sidecars of 0.3 and 0.4 would accept the answer that logging is off.
 func TestDroppingTheKeyFromAPollTurnsNoLoggingOff(t *testing.T) {
 	c := newClusterWithBoundServices(t, "iris")
 	c.introduceKeys()

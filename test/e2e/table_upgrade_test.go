@@ -38,7 +38,7 @@ func TestTableUpgradeKeepsDataAndSettings(t *testing.T) {
 	const describeOwned = "--output=jsonpath={range .items[*]}{.metadata.uid} {.spec}{end}"
 	owned := ns.kubectl("get", "pvc,triggers", describeOwned)
 
-	upgrade := parsePage(readSection(t, "CHANGELOG.md#the-tables-manifests"))
+	upgrade := parsePage(readSection(t, "changelog/0.4.md#the-tables-manifests"))
 	if len(upgrade) == 0 {
 		t.Fatal("the changelog has no steps")
 	}

@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,7 +56,11 @@ func TestDocumentedInterfaces(t *testing.T) {
 	releases := readList(t, documentedList)
 	build := describeDocumented(t)
 	frozen := readList(t, frozenList)
-	_, steps, _ := strings.Cut(readFile(t, root+"CHANGELOG.md"), "### Upgrade steps")
+	steps := readFile(t, root+"CHANGELOG.md")
+	earlierReleases, _ := filepath.Glob(root + "changelog/*.md") // The pattern is valid.
+	for _, path := range earlierReleases {
+		steps += readFile(t, path)
+	}
 
 	for _, line := range slices.Sorted(maps.Keys(releases)) {
 		// A comment names the whole line, because a step may well mention a flag that still exists.

@@ -66,7 +66,7 @@ func TestUnknownRuleOmitsBodies(t *testing.T) {
 }
 
 // A served sidecar omits bodies if redact has a field that it lacks, and no binding's status would say so. These are
-// the fields of 15bcf525, and pseudonyms, for which the reason PseudonymKeyMissing names every such sidecar.
+// the fields of 0.3, and pseudonyms, for which the reason PseudonymKeyMissing names every such sidecar.
 func TestOldestServedSidecarKnowsEveryEncodedRule(t *testing.T) {
 	var settings agentconfig.Settings
 	for _, value := range reflect.ValueOf(&settings.Redact).Elem().Fields() {

@@ -22,7 +22,7 @@ const keyedState = "keyed-"
 // unknown.
 //
 // Any pod can poll without a key, and gets the same answer for every name: logging is off. An error would leave the
-// sidecars from before 15bcf525, which have no key, logging by settings that no later ban could change.
+// sidecars from before 0.3, which have no key, logging by settings that no later ban could change.
 func (s *Server) Respond(ctx context.Context, poll agentconfig.Poll, key string) (int, agentconfig.SignedSettings) {
 	namespace, _, _ := strings.Cut(poll.Service, "/")
 	want := settingsroot.FromContext(s.ConfigStore.ToContext(ctx)).PollKey(namespace)
