@@ -8,7 +8,7 @@ defaultEnv:
 defaultLdflags:
 - -s
 - -w
-- -X main.version={{or (index .Env "VERSION") "devel"}}
+- -X main.version={{index .Env "VERSION"}}
 
 # The table server is its own Go module, which keeps the cloud SDKs out of the other binaries.
 #

@@ -27,7 +27,8 @@ help:
 .PHONY: quickstart
 quickstart: ## Send one prediction and print its events. Needs only Go.
 	@echo 'Building the sidenote CLI. The first build takes a few minutes.'
-	@GOGC=400 go build -o bin/sidenote ./cmd/sidenote
+	@GOGC=400 go build -o bin/sidenote \
+	  -ldflags="-w -X github.com/sidenote-dev/sidenote/pkg/version.commit=$$(git rev-parse -q --verify HEAD 2>/dev/null)" ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
 	@echo 'Next, log your own model server, or run the same example on Kubernetes with Knative:'

@@ -33,12 +33,12 @@ data:
     # never restarts a model.
 
     # image is the container image of the sidecar. It is required.
-    image: registry.example.com/sidenote/agent:v0.1.0
+    image: registry.example.com/sidenote/agent:v0.6.0
 
     # queue-proxy-image is a build of Knative's queue-proxy that embeds the sidecar.
     # If queue-sidecar-image in Knative Serving's config-deployment ConfigMap is
     # from the same image repository, most models need no separate sidecar container.
-    queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.1.0
+    queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.6.0
 
     # cpu-request, cpu-limit, memory-request and memory-limit set the resources of
     # the sidecar container. A logger can override them in its resources field.

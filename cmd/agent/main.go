@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	buildversion "github.com/sidenote-dev/sidenote/pkg/version"
 )
 
 const (
@@ -48,14 +49,14 @@ const (
 )
 
 // version is set with -ldflags in release builds.
-var version = "devel"
+var version string
 
 // ballast is never accessed, so it uses no physical memory.
 var ballast []byte //nolint:unused // Only the garbage collector sees it.
 
 func main() {
 	if slices.Equal(os.Args[1:], []string{"--version"}) {
-		fmt.Println("agent version", version)
+		fmt.Println("agent version", buildversion.Of(version))
 		return
 	}
 
@@ -163,7 +164,7 @@ func newLogger(level zapcore.Level) *zap.Logger {
 	config.EncoderConfig.EncodeTime = zapcore.ISO8601TimeEncoder
 	config.EncoderConfig.LevelKey = "severity"
 	config.EncoderConfig.MessageKey = "message"
-	config.InitialFields = map[string]any{"version": version}
+	config.InitialFields = map[string]any{"version": buildversion.Of(version)}
 	return zap.Must(config.Build())
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// hack/e2e-release.sh writes the files of v0.1.0 and v0.1.1 to these directories.
+// hack/e2e-release.sh writes the files of v0.6.0 and v0.6.1 to these directories.
 const (
 	releaseDir = repoRoot + "/dist"
 	upgradeDir = repoRoot + "/bin/e2e/upgrade"
@@ -39,11 +39,11 @@ func TestRelease(t *testing.T) {
 		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
 		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
 	}
-	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.0", "webhook v0.1.0")
-	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.1.0"`)
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.6.0", "webhook v0.6.0")
+	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.6.0"`)
 	agentVersion := "kubectl exec deployment/iris-predictor-00001-deployment -c agent -n " + withManifests.name +
 		" -- /sidenote/agent --version"
-	shell.expect(agentVersion, "v0.1.0")
+	shell.expect(agentVersion, "v0.6.0")
 
 	const listRevisions = "kubectl get revisions --all-namespaces --output=name"
 	revisions := shell.mustRun(listRevisions)
@@ -65,9 +65,9 @@ func TestRelease(t *testing.T) {
 	for _, model := range models {
 		model.ns.waitForPredictions(sent[model])
 		inServer := "kubectl exec " + tableDeployment + " -n " + model.ns.name + " -- /ko-app/sidenote-table "
-		shell.expect(inServer+"version", "v0.1.1")
+		shell.expect(inServer+"version", "v0.6.1")
 	}
-	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.1", "webhook v0.1.1")
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.6.1", "webhook v0.6.1")
 
 	underLoad(models, func() {
 		shell.mustRun(findCommand(t, knativePage, "kubectl delete loggerbindings"))
@@ -86,23 +86,23 @@ func TestRelease(t *testing.T) {
 		model.ns.kubectl("delete", "pods", "--selector="+model.serviceSelector(), "--grace-period=1")
 		model.waitUntilServing()
 	}
-	shell.expect(agentVersion, "v0.1.1")
+	shell.expect(agentVersion, "v0.6.1")
 }
 
 func checkReleaseFiles(shell *pageShell) {
 	shell.t.Helper()
 	for _, chart := range []string{"sidenote", "sidenote-table"} {
-		shell.expect("helm show chart "+chart+"-0.1.0.tgz", "appVersion: v0.1.0", "version: 0.1.0")
+		shell.expect("helm show chart "+chart+"-0.6.0.tgz", "appVersion: v0.6.0", "version: 0.6.0")
 	}
 	for _, platform := range []string{"linux_arm64", "darwin_arm64", "windows_amd64"} {
-		shell.expect("tar -tzf sidenote_0.1.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
+		shell.expect("tar -tzf sidenote_0.6.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
 		system, architecture, _ := strings.Cut(platform, "_")
-		shell.expect("grep purl.*parquet-go sidenote_0.1.0_"+platform+".cdx.json", "goos="+system, "goarch="+architecture)
+		shell.expect("grep purl.*parquet-go sidenote_0.6.0_"+platform+".cdx.json", "goos="+system, "goarch="+architecture)
 	}
 	for image := range strings.FieldsSeq(shell.mustRun("cat images.txt")) {
 		for _, platform := range []string{"linux/amd64", "linux/arm64"} {
 			arguments := " --platform " + platform + " " + image
-			if strings.Contains(image, "/agent-kserve:v0.1.0-kserve-v") {
+			if strings.Contains(image, "/agent-kserve:v0.6.0-kserve-v") {
 				shell.expect("crane export"+arguments+" | tar -t", "ko-app/agent", "sidenote/agent", "sidenote/LICENSES.txt")
 				continue
 			}

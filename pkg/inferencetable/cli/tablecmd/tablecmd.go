@@ -30,7 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/ui"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/terminal"
-	"github.com/sidenote-dev/sidenote/pkg/internal/version"
+	"github.com/sidenote-dev/sidenote/pkg/version"
 )
 
 // Backends are the kinds of storage that a binary supports in addition to a directory.
@@ -44,7 +44,7 @@ func NewRootCommand(release string, backends Backends, stdout, stderr io.Writer)
 	root := &cobra.Command{
 		Use:          "sidenote-table",
 		Short:        "Store and query requests in a directory, a bucket or an Iceberg catalog",
-		Version:      version.OrModule(release),
+		Version:      version.Of(release),
 		SilenceUsage: true,
 	}
 	root.SetOut(terminal.NewWriter(stdout))
@@ -68,7 +68,7 @@ func newCommands(backends Backends) []*cobra.Command {
 		InGroup(groupEvaluate, drift.NewCommand(backends)),
 		InGroup(groupEvaluate, replay.NewCommand(backends)),
 		InGroup(GroupMaintain, erase.NewCommand(backends)),
-		version.NewCommand(),
+		newVersionCommand(),
 	}
 	if backends.Cluster != nil {
 		commands = append(commands, InGroup(groupRead, ui.NewCommand(backends)))
