@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/url"
 	"strconv"
