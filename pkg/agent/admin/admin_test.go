@@ -175,8 +175,17 @@ func TestAlertedSeriesExistFromTheStart(t *testing.T) {
 	var want []string
 	for _, m := range admin.Metrics {
 		selector := regexp.MustCompile(`increase\((` + m.Name + `(\{.*?\})?)\[`)
-		if match := selector.FindSubmatch(rules); match != nil {
-			want = append(want, string(match[1]))
+		match := selector.FindSubmatch(rules)
+		if match == nil {
+			continue
+		}
+		prefix, values, hasAlternatives := strings.Cut(string(match[1]), `=~"`)
+		if !hasAlternatives {
+			want = append(want, prefix)
+			continue
+		}
+		for value := range strings.SplitSeq(strings.TrimSuffix(values, `"}`), "|") {
+			want = append(want, prefix+`="`+value+`"}`)
 		}
 	}
 	for prefix, name := range map[string]string{
