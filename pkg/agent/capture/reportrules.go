@@ -81,7 +81,7 @@ func (c *Capture) switchDelivery(settings agentconfig.Settings, builder *event.B
 	switch {
 	case !isRunning || isWaiting || c.isFinalReportSent():
 	case isNewSink && c.sender.IsSinkResolved():
-		c.sendLastReport()
+		c.reportToReplacedSink()
 	case hasNewRules && !c.areRulesReported && c.sender.Stats().Numbered > 0:
 		c.sendPeriodicReport()
 	}
@@ -94,10 +94,10 @@ func (c *Capture) switchDelivery(settings agentconfig.Settings, builder *event.B
 	}
 }
 
-// sendLastReport sends a final report to a sink that is about to be replaced.
-func (c *Capture) sendLastReport() {
+// reportToReplacedSink sends a final report to a sink that is about to be replaced.
+func (c *Capture) reportToReplacedSink() {
 	c.reportMu.Lock()
 	defer c.reportMu.Unlock()
 	c.hasSentFinalReport = true
-	c.sender.SendToCurrentSink(c.newReportLocked(), c.limiter.Reserve(reportBytes))
+	c.sender.SendToCurrentSink(c.newReportLocked(c.sender.Stats()), c.limiter.Reserve(reportBytes))
 }
