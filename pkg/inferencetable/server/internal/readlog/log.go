@@ -104,6 +104,9 @@ func Add(ctx context.Context, x *table.Exchange) {
 func AddList(ctx context.Context, rows []table.Conversation) {
 	isNews := false
 	update(ctx, func(rec *record) {
+		if rec.isHead { // It shows no row, so the rows are still news to a later poll.
+			return
+		}
 		isNews = !rec.isPoll
 		view := rec.hashView()
 		for _, row := range rows {

@@ -123,6 +123,20 @@ func TestHeldRowsAreRecordedOnlyIfSent(t *testing.T) {
 	}
 }
 
+func TestPollAfterHeadNamesItsRows(t *testing.T) {
+	var out strings.Builder
+	list := New(&out).Wrap(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		Describe(r, table.Filter{}, true)
+		AddList(r.Context(), []table.Conversation{{Latest: &table.Exchange{CorrelationID: "a"}}})
+	}), netip.Prefix{}, "")
+	for _, method := range []string{http.MethodHead, http.MethodGet, http.MethodGet} {
+		list.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/", nil))
+	}
+	if got, want := gjson.Get(out.String(), "..#.ids").Raw, `[["a"]]`; got != want {
+		t.Errorf("got the IDs %s, want %s", got, want)
+	}
+}
+
 func TestLongResponseIsRecordedWhileItLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := serve("11.0.0.1:1", nil, func(r *http.Request) {
