@@ -159,6 +159,7 @@ func TestRowAfterABreakIsNoSentence(t *testing.T) {
 		"name, salary, note\nAda, MADEUP1, new\n\nBob, MADEUP1, When is my raise?",
 		"name, salary, note\nAda, MADEUP1, new\n\nBob, MADEUP1...",
 		"name,salary,note\nAda, MADEUP1, new\n\nBob, MADEUP1, When is my raise?",
+		"name,salary,note\n\nAda, MADEUP1, New hire.\n\nBob, MADEUP1, On leave.",
 		"| name | salary | note\n|---|---|---\n| Ada | MADEUP1 | new\n\n| Bob | MADEUP1 | Why?",
 		"salary\tnote\tage\nMADEUP1\tnew\t3\n\n\tMADEUP1.",
 	)
@@ -171,6 +172,7 @@ func TestAnotherTableAfterABreak(t *testing.T) {
 		table+"</doc>\n<doc>\n"+other+"\nIs Utrecht above 1,000?",
 		table+"\n"+other+"\nBob,MADEUP1,4\nCy,MADEUP1",
 		table+"\n"+other+"\nCy,MADEUP1",
+		table+"\n"+other+"Bob,MADEUP1,4\nCy,MADEUP1",
 		table+"\n"+other+"salary,city\nMADEUP1,Utrecht",
 		table+"\nkey,value\nsalary,MADEUP1",
 		// These are rows.

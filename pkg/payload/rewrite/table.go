@@ -281,7 +281,7 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 			}
 		}
 		next := s.scanRow(table, end-len(content), end)
-		isSentence := followsBreak && next == end && table.isSentence(content, isPadded)
+		isSentence := followsBreak && next == end && table.isSentence(content, isPadded || !hasData)
 		switch {
 		case len(s.cells) == otherWidth && !s.hasName(s.text[start:next]):
 			gap, end = 0, next
@@ -292,8 +292,10 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 			if !hasData && len(s.cells) == table.width && (table.separator == '|' || (!table.isLoose && !s.hasPadding)) {
 				cells = append(cells, s.cellsBelowHeader()...)
 			}
-			gap, hasData, end = 0, true, next
-			followsBreak, isPadded = false, isPadded || (s.hasPadding && len(s.cells) == table.width)
+			if len(s.cells) == table.width {
+				otherWidth, isPadded = 0, isPadded || s.hasPadding
+			}
+			gap, hasData, followsBreak, end = 0, true, false, next
 		case !hasData && !table.isCertain && !table.hasPlainHeader:
 			return first, cells
 		case !hasSeparator || !hasData:
@@ -355,7 +357,7 @@ func isBreak(line string) bool {
 
 var groupedNumber = regexp.MustCompile(`\b\d{1,3}(,\d{3})+\b`)
 
-// isSentence reports whether a line after a break is prose. isPadded is true if spaces follow the table's separators.
+// isSentence reports whether a line after a break is prose. isPadded is true if spaces may follow the separators.
 func (t embeddedTable) isSentence(line string, isPadded bool) bool {
 	line = strings.TrimRight(line, " \r\n")
 	if strings.TrimRight(line, ".?:") == line || !strings.ContainsFunc(line, unicode.IsLetter) {
