@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -125,7 +126,12 @@ func (x *Exchange) findOriginals(c *content) {
 		data = c.partialData
 	}
 	for path, value := range c.fields {
-		if paths := redaction.FindOriginals(data, path, value); paths != nil {
+		paths, user := redaction.FindOriginals(data, path, value), c.claims.User
+		isUser := value != "" && pseudonym.Normalize(value) == pseudonym.Normalize(user.Value)
+		if paths == nil && isUser && strings.HasPrefix(path, "metadata.") {
+			paths = []string{user.Field} // The scanner has found it beyond data.
+		}
+		if paths != nil {
 			if x.origin.Originals == nil {
 				x.origin.Originals = map[string][]string{}
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -98,6 +99,34 @@ func TestRulesApplyToTheUserBesideADefinedOne(t *testing.T) {
 			got := maps.Collect(event.Attributes(e))
 			if [3]string{got["sidenotebodyuser"], got[listed], got["sidenoteredacted"]} != want || got["userid"] != "" {
 				t.Errorf("%q, built with %q: got %v, want %q", rule, settings, got, want)
+			}
+		}
+	}
+}
+
+// Many clients send the user after the messages, so only the scanner sees it in a body that is too large.
+func TestCopyOfTheUserOfAnOversizedBodyGetsItsPseudonym(t *testing.T) {
+	const fields, defined = "fields: {who: metadata.who, app: metadata.app}\n", "headers: {userid: X-User}\n"
+	const ada = "ada@example.com"
+	body := event.Body{
+		ContentType: "application/json", Data: []byte(`{"messages":[`), Size: 2 << 20, Complete: true, Omitted: event.OmittedSize,
+		ScannedFields: payload.FieldValues{"metadata.who": "Ada@example.com", "metadata.app": "chat"},
+		ScannedClaims: &payload.Claims{User: payload.Claim{Field: "user", Value: ada}},
+	}
+	for _, test := range []struct {
+		settings string
+		header   http.Header
+	}{{fields, nil}, {fields + defined, nil}, {fields + defined, http.Header{"X-User": {"bob"}}}} {
+		strict := builderWithKey(t, test.settings+userRule, testKey)
+		for _, b := range []*event.Builder{strict, builderWithKey(t, test.settings, testKey)} {
+			x := exchangeWithHeaders(b, "/v1/chat/completions", test.header)
+			request, _ := b.Request(x, new(body))
+			response, _ := b.Response(x, &event.Response{Status: http.StatusOK, Body: event.Body{Complete: true}})
+			for _, e := range []*event.Event{request, response} {
+				got := maps.Collect(event.Attributes(strict.Restrict(e, x.Origin()).Event))
+				if got["who"] != testKey.Pseudonym(ada) || got["app"] != "chat" {
+					t.Errorf("%q, built with the rule: %t: got %v, want a pseudonym only in who", test, b == strict, got)
+				}
 			}
 		}
 	}
