@@ -17,12 +17,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// FieldPaths returns the fields of a request that become attributes. The caller must not modify the result.
+// FieldPaths returns the fields of a request that attributes need. The caller must not modify the result.
 func (b *Builder) FieldPaths() []string {
-	return b.fieldPaths
+	return withIDFields(b.fieldPaths)
 }
 
-// ResponseSources returns the fields and the headers of a response that become attributes, which must not be modified.
+// ResponseSources returns the fields and the headers of a response that attributes need, which must not be modified.
 func (b *Builder) ResponseSources() (paths, headers []string) {
 	return b.responsePaths, b.responseHeaders
 }

@@ -8,6 +8,7 @@ package event
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -118,24 +119,34 @@ func (b *Builder) recordIDs(e *Event, request *redactedRequest) {
 	}
 }
 
-// findOriginals notes which IDs the fields of a request repeat. An event that lacks the body cannot tell, and the rule
-// may arrive later.
-func (x *Exchange) findOriginals(c *content) {
-	data := c.data
-	if len(data) == 0 {
-		data = c.partialData
+// idFields are those whose values clients copy into metadata.
+var idFields = append(payload.UserPaths(), "metadata.session_id", "prompt_cache_key")
+
+// withIDFields returns the fields to keep of a body for the attributes at paths, so that a copy of an ID is recognized.
+func withIDFields(paths []string) []string {
+	if slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, "metadata.") }) {
+		return slices.Concat(paths, idFields)
 	}
-	for path, value := range c.fields {
-		paths, user := redaction.FindOriginals(data, path, value), c.claims.User
-		isUser := value != "" && pseudonym.Normalize(value) == pseudonym.Normalize(user.Value)
-		if paths == nil && isUser && strings.HasPrefix(path, "metadata.") {
-			paths = []string{user.Field} // The scanner has found it beyond data.
+	return paths
+}
+
+// findOriginals notes which IDs in data or among the fields themselves the fields of a body repeat. An event that lacks
+// the body cannot tell, and the rule may arrive later. prefix is that of the fields in bodyattributes.
+func (x *Exchange) findOriginals(prefix string, fields payload.FieldValues, data []byte) {
+	for path, value := range fields {
+		if !strings.HasPrefix(path, "metadata.") || value == "" {
+			continue
+		}
+		paths := redaction.FindOriginals(data, value)
+		for _, id := range idFields {
+			if id != path && pseudonym.Normalize(fields[id]) == pseudonym.Normalize(value) {
+				paths = append(paths, id)
+			}
 		}
 		if paths != nil {
-			if x.origin.Originals == nil {
-				x.origin.Originals = map[string][]string{}
-			}
-			x.origin.Originals[path], x.redactedRequest.originals = paths, x.origin.Originals
+			originals := map[string][]string{prefix + path: paths}
+			maps.Copy(originals, x.origin.Originals) // A queued event may share that map.
+			x.origin.Originals, x.redactedRequest.originals = originals, originals
 		}
 	}
 }

@@ -262,6 +262,34 @@ func TestPseudonymizedRequest(t *testing.T) {
 	}
 }
 
+// The ID is not the claim of its request, so only the body shows that the attributes repeat it.
+func TestCopyOfAnIDInABodyThatNoEventHas(t *testing.T) {
+	const sources = "fields: {asked: metadata.a, other: metadata.b}\nsources: {answered: {responseField: metadata.c}}\n"
+	const request = `{"user":"u","metadata":{"a":"ada","b":"x"},"prompt_cache_key":"ada"}`
+	const response = `{"metadata":{"c":"bo"},"safety_identifier":"bo"}`
+	want := map[string]string{"asked": testKey.Pseudonym("ada"), "answered": testKey.Pseudonym("bo"), "other": "x"}
+	strict := builderWithKey(t, sources+userRule, testKey)
+	for _, builder := range []*event.Builder{strict, builderWithKey(t, sources, testKey)} {
+		for name, lose := range map[string]func(*event.Exchange, *event.Body){
+			"unsampled": func(*event.Exchange, *event.Body) {},
+			"released":  func(x *event.Exchange, body *event.Body) { builder.ReleaseRequest(x, body) },
+			"too large": func(x *event.Exchange, body *event.Body) {
+				scanner := x.Decoder().NewRequestScanner(body.ContentType, builder.FieldPaths()...)
+				scanner.Write(body.Data)
+				body.Data, body.ScannedFields = body.Data[:5], scanner.Fields(builder.FieldPaths())
+			},
+		} {
+			t.Run(name, func(t *testing.T) {
+				exchange, body := startUnsampledBodies(builder), wholeBody(request)
+				lose(exchange, &body)
+				builder.Request(exchange, &body)
+				e := answer(builder, exchange, response)
+				checkEvent(t, strict.Restrict(e, exchange.Origin()).Event, want)
+			})
+		}
+	}
+}
+
 func TestPseudonymsInMalformedJSON(t *testing.T) {
 	const broken = `{"messages":[{"role":"user","content":"user: a 27" screen"}]`
 	for body, isOmitted := range map[string]bool{

@@ -11,7 +11,9 @@ import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 // that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
 func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
 	body.omitForMemory()
-	c := b.decodeRequest(exchange, body)
+	reader := *b
+	reader.fieldPaths = b.FieldPaths()
+	c := reader.decodeRequest(exchange, body)
 	body.ScannedClaims = new(c.claims)
 	return int64(len(c.claims.User.Value)+len(c.claims.Session.Value)) + body.releaseData(&c)
 }

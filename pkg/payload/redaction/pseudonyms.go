@@ -277,11 +277,8 @@ var idPaths = sync.OnceValue(func() *rewrite.Paths {
 	return NewPseudonymizer(nil, []string{cloudevent.UserID, cloudevent.SessionID}, noSource).paths
 })
 
-// FindOriginals returns the paths of the IDs in a request that a field directly under metadata repeats.
-func FindOriginals(request []byte, path, value string) (paths []string) {
-	if !strings.HasPrefix(path, "metadata.") || value == "" {
-		return nil
-	}
+// FindOriginals returns the paths of the IDs in a request that equal the value of one of its fields, which is not empty.
+func FindOriginals(request []byte, value string) (paths []string) {
 	// A number is no copy, and nor is a string that occurs once and has no other spelling. That spares the parsing.
 	count, isLiteral := bytes.Count(request, []byte(`"`+value+`"`)), jsonview.IsValid(value)
 	if (isLiteral && count == 0 && value[0] != '{') || (!isLiteral && count == 1 && !strings.Contains(value, "@")) {
