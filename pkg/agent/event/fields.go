@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -109,9 +110,15 @@ func (b *Builder) observeUnsentBody(exchange *Exchange, kind string, c content, 
 	x.Sampled = true
 	e := b.build(&x, kind, x.ReceivedAt, &c, specific)
 	source := b.redactionSource(e, kind)
-	source.Reserve = reserveBeside(e, body)
+	reserve, maxBytes := reserveBeside(e, body), int(b.settings.LargestBody())
+	source.Reserve = reserve
+	if b.pseudonymizer != nil { // Otherwise a rule for values would mask the address that a pseudonym replaces.
+		if replaced, _ := b.pseudonymizer.Recording(new(redaction.IDs)).Body(source, maxBytes); replaced.Attributes != nil {
+			source.Body, source.Reserve = replaced.Body, func(size int) bool { return reserve(size + cap(replaced.Data)) }
+		}
+	}
 	// After an error there is no data, so a field that a rule might name stays masked.
-	redacted, _ := b.redactor.Body(e.Subject(), source, int(b.settings.LargestBody()))
+	redacted, _ := b.redactor.Body(e.Subject(), source, maxBytes)
 	observed := redactedRequest{isMasked: exchange.redactedRequest.isMasked}
 	b.observeFields(e, kind, redacted.Data, &observed)
 	exchange.redactedRequest.isMasked = observed.isMasked

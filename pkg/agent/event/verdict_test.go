@@ -144,6 +144,13 @@ func TestUnsampledBodyGivesTheSameAttributes(t *testing.T) {
 	}
 }
 
+func TestUnsampledBodyKeepsThePseudonymOfAnAddress(t *testing.T) {
+	const settings = "{redact: {pseudonyms: [userid], values: [email]}, fields: {userid: instances.0.0, other: instances.0.1}}"
+	builder := builderWithKey(t, settings, testKey)
+	e, _ := builder.Request(startUnsampledBodies(builder), new(wholeBody(`{"instances":[["ada@example.com","bo@example.com"]]}`)))
+	checkEvent(t, e, map[string]string{"userid": testKey.Pseudonym("ada@example.com"), "other": "***"})
+}
+
 func TestFieldWithUnreadNeighborsStaysMasked(t *testing.T) {
 	builder := builderFor(t, "{redact: {fields: [salary]}, sources: {v: {responseField: outputs.0.data.0}}}")
 	body := wholeBody(`{"outputs":[{"data":[71234],"na`)
