@@ -27,7 +27,7 @@ type Tape struct {
 	// reservedNodes is how many nodes may be used, which can be fewer than a pooled tape has room for.
 	reservedNodes int
 
-	isLenient, isMalformed, isStopped bool
+	isLenient, isMalformed, isStopped, isClosed bool
 }
 
 type node struct {
@@ -85,12 +85,15 @@ func (t *Tape) ReadLenient(text string, start int) Value {
 	return value
 }
 
-// IsMalformed reports whether the last value has an error other than an early end.
-func (t *Tape) IsMalformed() bool { return t.isMalformed }
+// IsMalformed reports whether the last container has an error other than an early end. An early end after a brace counts
+// as one, because an earlier brace may be the missing one.
+func (t *Tape) IsMalformed() bool {
+	return t.isMalformed || (!t.isClosed && strings.HasSuffix(strings.TrimRight(t.text, whiteSpace), "}"))
+}
 
 func (t *Tape) read(text string, start int, isLenient bool) (value Value, isValid bool) {
 	t.text, t.nodes = text[:min(len(text), maxTapeBytes)], t.nodes[:0]
-	t.isLenient, t.isMalformed, t.isStopped = isLenient, false, false
+	t.isLenient, t.isMalformed, t.isStopped, t.isClosed = isLenient, false, false, false
 	if start >= len(t.text) {
 		return Value{tape: t, node: node{start: int32(len(t.text)), end: int32(len(t.text))}}, false
 	}
@@ -171,6 +174,7 @@ func (t *Tape) readContainer(start, depth int) int {
 			if needsMember || isObject != (c == '}') {
 				t.fail()
 			}
+			t.isClosed = depth == 0
 			i++
 			break
 		}

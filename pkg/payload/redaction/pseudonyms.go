@@ -208,17 +208,17 @@ func (p *Pseudonymizer) Body(source rewrite.Source, maxBytes int) (result Replac
 	return result, nil
 }
 
-// hasKey reports whether a part of malformed JSON has a named key with its colon. The key may be in quotes of either
+// hasKey reports whether a part of malformed JSON has a named key with its colon. The key may be in quotes of any
 // kind, which may be escaped, or in none.
 func (p *Pseudonymizer) hasKey(text string) bool {
 	for part := range strings.SplitSeq(text[:max(0, strings.LastIndexByte(text, ':'))], ":") {
 		part = strings.TrimSpace(part)
-		name, openers := strings.TrimRight(part, `"'\`), `"'`
+		name, openers := strings.TrimRight(part, `"'”\`), `"'“`
 		if name == part {
 			openers = "{,"
 		}
 		start := strings.LastIndexAny(name, openers)
-		name = strings.TrimSpace(name[start+1:])
+		name = strings.TrimSpace(strings.TrimLeft(name[max(0, start):], openers))
 		mayHaveCopy := name == "metadata" && !p.ids.IsEmpty() && p.fields[anyMetadata].kind == copyField
 		if start >= 0 && (p.keys[name] || mayHaveCopy) {
 			return true

@@ -100,6 +100,7 @@ type pathReader struct {
 
 func (r *pathReader) read(data []byte) []edit {
 	e := &editor{pass: r.pass, text: jsonview.View(data)}
+	trimmed := e.text[skipSpace(e.text, 0):]
 	// A client can give JSON any content type.
 	switch kind := bodyparse.Sniff(r.source.Body.ContentType, data); {
 	case kind == bodyparse.Events:
@@ -114,8 +115,8 @@ func (r *pathReader) read(data []byte) []edit {
 		r.readDocuments(e, start, len(e.text), kind)
 	case kind != bodyparse.Multipart && jsonview.StartsWithContainer(e.text):
 		r.readDocuments(e, 0, len(e.text), kind)
-	case kind == bodyparse.Text && strings.HasPrefix(e.text[skipSpace(e.text, 0):], `"`):
-		r.checkUnread(e.text) // It may be JSON that is encoded twice.
+	case kind == bodyparse.Text && (strings.HasPrefix(trimmed, `"`) || strings.HasPrefix(trimmed, "'")):
+		r.checkUnread(e.text) // It may be JSON that is encoded twice, or that has kept the quotes of a shell.
 	default:
 		for _, paths := range r.Paths {
 			r.readForm(e, paths, kind)
