@@ -78,10 +78,13 @@ func (c *Capture) switchDelivery(settings agentconfig.Settings, builder *event.B
 	isWaiting := c.recorder.Unbuilt().Cause == event.BacklogSettings
 	isRunning := c.reportBuilder != nil && (!isWaiting || c.areRulesReported)
 	isNewSink, hasNewRules := settings.Sink.URL != c.sinkURL, !reflect.DeepEqual(rules, c.rules)
+	needsReport := hasNewRules
 	switch {
 	case !isRunning || isWaiting || c.isFinalReportSent():
 	case isNewSink && c.sender.IsSinkResolved():
 		c.reportToReplacedSink()
+		// The new sink's subscribers may get that final report too, and must not take it for the end of the events.
+		needsReport = true
 	case hasNewRules && !c.areRulesReported && c.sender.Stats().Numbered > 0:
 		c.sendPeriodicReport()
 	}
@@ -89,7 +92,7 @@ func (c *Capture) switchDelivery(settings agentconfig.Settings, builder *event.B
 	c.sender.Configure(c.deliveryConfig())
 	c.setReportBuilder(builder)
 	c.sinkURL, c.rules, c.areRulesReported = settings.Sink.URL, rules, c.areRulesReported && !isNewSink && !hasNewRules
-	if isRunning && hasNewRules {
+	if isRunning && needsReport {
 		c.sendPeriodicReport()
 	}
 }

@@ -162,6 +162,23 @@ func TestReplacedSinkGetsALastReport(t *testing.T) {
 	}
 }
 
+// Both URLs lead to one subscriber, as they do if a Broker gets TLS, or loses its address for a while.
+func TestReportToAReplacedSinkIsNotTheLatest(t *testing.T) {
+	for _, interim := range []string{"", agentconfig.Unresolved} {
+		sink := agenttest.NewSink(t)
+		c, update := followFile(t, sink, "{}")
+		if interim != "" {
+			update("sink: {url: " + interim + "}")
+		}
+		update("sink: {url: " + sink.URL + "/other}")
+		agenttest.Eventually(t, "no report is pending", func() bool { return c.Status().Events.Pending == 0 })
+		if reports := receivedReports(t, sink, 2); !reports[0].Final || reports[1].Final {
+			t.Errorf("got %+v, want a final report, and then one that is not", reports)
+		}
+		c.Drain()
+	}
+}
+
 func TestReportKeepsItsDataIfTheSinkRefusesItsSize(t *testing.T) {
 	sink := agenttest.NewSink(t, agenttest.WithResponder(agenttest.RespondWithStatuses(http.StatusRequestEntityTooLarge)))
 	c, update := followFile(t, sink, "{}")
