@@ -121,6 +121,9 @@ func TestWebhookWarnsOfWhatAnEditEnds(t *testing.T) {
 		"a typo in an audit":     {[]string{none}, []string{withSink}, none, "ends logging" + both},
 		"an audit loses its url": {nil, []string{withSink}, "spec: {logger: {url: null}}", "ends the sink http://audit.example" + both},
 		"an audit ends the bill": {[]string{billing}, []string{none}, all, "ends usageEvents" + both},
+		"a line feed in a name": {
+			nil, []string{amends, `spec: {logger: {redact: {fields: ["salary\n"]}}}`}, none, `p (salary\n)` + both,
+		},
 		"a secret in a URL": {
 			nil, []string{"spec: {logger: {url: 'http://a.example/secret?key=1'}}"}, withSink, "ends the sink http://a.example for",
 		},

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -199,5 +200,7 @@ func listMissing(sources agentconfig.RedactSources, held agentconfig.Redact) str
 	if missing.Delete(held.Names()...).Delete(held.Pseudonyms...).Len() == 0 {
 		return ""
 	}
-	return " (" + strutil.JoinFirst(sets.List(missing), maxNames) + ")"
+	// The API server drops a warning that has a control character, such as the line feed of a YAML block.
+	names := strconv.Quote(strutil.JoinFirst(sets.List(missing), maxNames))
+	return " (" + names[1:len(names)-1] + ")"
 }
