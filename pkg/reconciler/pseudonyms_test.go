@@ -88,10 +88,34 @@ func TestAmendmentNamesEachRevisionWithoutPseudonyms(t *testing.T) {
 	c.assertCondition("privacy", v1beta1.AgentCurrent, "True")
 }
 
-func TestAmendmentNamesThePseudonymsThatNoLoggerHas(t *testing.T) {
-	c := newClusterWithBoundServices(t, "iris")
+// newClusterWithMountedKey returns a cluster in production, whose bound service iris mounts the key.
+func newClusterWithMountedKey(t *testing.T) *fakeCluster {
+	c := newClusterWithServices(t, "iris")
 	c.putNamespace(testNamespace, inProduction)
+	c.config.Agent.MountsPseudonymKey = true
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
+	c.convergeUntilReady("iris")
 	c.patchBinding(bindingName, rolloutOnNextChange)
+	return c
+}
+
+func TestAmendmentNamesTheRevisionThatIsTooOldForAPath(t *testing.T) {
+	c := newClusterWithMountedKey(t)
+	c.forgetSettingsVersion("iris", 2)
+	c.config.Agent.Image = upgradedImage
+
+	c.putExample("pseudonyms.md", "pseudonyms")
+	c.patchBinding(bindingName, "spec: {logger: {metadata: [{attribute: other, field: app/user}]}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition("pseudonyms", v1beta1.AgentCurrent, "True")
+
+	c.patchBinding(bindingName, "spec: {logger: {metadata: [{attribute: userid, field: app/user}]}}")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition("pseudonyms", v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "omit all bodies")
+}
+
+func TestAmendmentNamesThePseudonymsThatNoLoggerHas(t *testing.T) {
+	c := newClusterWithMountedKey(t)
 	c.putExample("pseudonyms.md", "pseudonyms")
 	c.patchBinding("pseudonyms", "spec: {logger: {redact: {pseudonyms: [user, session, customer]}}}")
 	c.assertConvergeUpdatesNothing()
