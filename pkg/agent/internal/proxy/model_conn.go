@@ -144,7 +144,7 @@ type connBody struct {
 	writer   *requestWriter
 	// stopWatching returns false if the request's context has ended, and so closes the connection.
 	stopWatching func() bool
-	// err is the error that has ended the body.
+	// err has ended the body. No later Read touches the connection, which may serve another request by then.
 	err error
 }
 
@@ -164,7 +164,6 @@ func (b *connBody) Read(p []byte) (n int, _ error) {
 
 func (b *connBody) Close() error {
 	if !b.stopWatching() { // It is false at a second Close too, when the connection may serve another request.
-		b.err = http.ErrBodyReadAfterClose
 		return nil
 	}
 	c := b.conn
@@ -174,7 +173,6 @@ func (b *connBody) Close() error {
 	} else {
 		c.close()
 	}
-	b.err = http.ErrBodyReadAfterClose
 	return nil
 }
 
