@@ -195,8 +195,16 @@ func New(
 			return nil, err
 		}
 		if m.candidate.isAncestor && pair.Verdict != Worse {
-			pair.isPast = true
-			pair.Summary += " The gate ignores this, because a later rollout began from it."
+			// If its baseline came back, the newest Revision was judged against one that has been rolled back.
+			later := table.Query{Filter: m.baseline.Filter, Limit: minServedRequests}
+			later.Filter.Since = pair.Candidate.lastRequest
+			times, err := requestTimes(ctx, querier, later)
+			if err != nil {
+				return nil, err
+			}
+			if pair.isPast = len(times) < minServedRequests; pair.isPast {
+				pair.Summary += " The gate ignores this, because a later rollout began from it."
+			}
 		} else if m.candidate.isEarlier && !m.candidate.isAncestor {
 			latest := slices.MaxFunc(m.scope.sides, func(a, b *Side) int { return a.lastRequest.Compare(b.lastRequest) })
 			stop, err := c.findStop(ctx, querier, m.candidate, latest.lastRequest)

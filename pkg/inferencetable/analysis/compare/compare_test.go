@@ -440,6 +440,28 @@ func TestIdleServiceRetiresNoCanary(t *testing.T) {
 	}
 }
 
+func TestRollbackBeyondTheBaselineDoesNotPass(t *testing.T) {
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	split := slices.Concat(steady("a-2", 600, 100, 700), steady("a-3", 400, 300, 700))
+	for name, test := range map[string]struct {
+		rows   rowset.Rows
+		passes bool
+	}{
+		"the canary stops too": {rows: slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 400, 700, 900))},
+		"the canary goes on, and fails": {
+			rows: slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 200, 700, 900), steady("a-3", 200, 700, 900, failed)),
+		},
+		"only the tag of the oldest is used": {
+			slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 3, 750, 900), steady("a-3", 400, 700, 900)), true,
+		},
+	} {
+		isWorse, err := compareRevisions(t, slices.Concat(split, test.rows), "", "").Gate()
+		if passes := !isWorse && err == nil; passes != test.passes {
+			t.Errorf("%s: got worse = %t and the error %v", name, isWorse, err)
+		}
+	}
+}
+
 func TestGateIgnoresOnlyACanaryThatHasStopped(t *testing.T) {
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	for name, test := range map[string]struct {

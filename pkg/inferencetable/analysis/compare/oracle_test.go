@@ -120,7 +120,10 @@ func (h *history) checkPair(pair Pair) (broken []string) {
 func (h *history) checkGate(c *Comparison, pair Pair) []string {
 	candidate := h.revision(pair.Candidate)
 	latest := h.revisions[len(h.revisions)-1]
-	isWorse, _ := c.Gate()
+	isWorse, err := c.Gate()
+	if !isWorse && err == nil && candidate == latest && latest.isRolledBack && h.isLongGone(latest) {
+		return []string{"the latest Revision was rolled back, and passes"}
+	}
 	if pair.Verdict == Worse && (candidate.stopped.IsZero() || candidate == latest) && !isWorse {
 		return []string{"the gate ignores a worse Revision that serves, or is the latest"}
 	}

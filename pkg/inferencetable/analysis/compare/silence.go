@@ -52,7 +52,7 @@ func (s *silence) String() string {
 // checkSilence records in pair whether one of its sides has stopped before the other, or before a third Revision.
 func (c *Comparison) checkSilence(ctx context.Context, querier table.Querier, m match, pair *Pair) (err error) {
 	wentOnUntil := m.baseline.lastRequest
-	if c.isNamed && c.Field == revisionField {
+	if c.Field == revisionField && !m.candidate.isEarlier {
 		if wentOnUntil, err = findLastRequest(ctx, querier, m.candidate.Filter.With(revisionField, "")); err != nil {
 			return err
 		}
