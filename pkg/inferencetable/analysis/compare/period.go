@@ -98,11 +98,13 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, pair P
 	if pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minServedRequests {
 		return false, nil
 	}
-	query := table.Query{Filter: c.bothSides(pair), Projection: table.ShortColumns}
+	query := table.Query{Filter: c.bothSides(pair), Projection: table.ShortColumns, Limit: maxRows}
 	query.Filter.Engine = table.EngineEmbedded
 	// If the common period is too short for a verdict, as when pods drain, the time after it counts too.
 	if pair.Verdict == TooFewRequests {
-		query.Filter, query.Limit = between(query.Filter, pair.Candidate.firstRequest, pair.Candidate.lastRequest), maxRows
+		query.Filter = between(query.Filter, pair.Candidate.firstRequest, pair.Candidate.lastRequest)
+	} else if pair.Verdict != Worse {
+		query.Limit = 0 // A pass needs maxRuns or all requests, because the newest can all be one side's.
 	}
 	candidate, err := rowfilter.Compile(table.Filter{}.With(usage.GroupField(c.Field), pair.Candidate.Value))
 	if err != nil {

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"context"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -229,5 +231,34 @@ func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
 	const want = "With that time, its failure rate is 29 %"
 	if pair.Verdict != NoDifference || !strings.Contains(pair.Summary, want) || strings.Contains(pair.Summary, "pass") {
 		t.Errorf("got %q, want no difference, and %q", pair.Summary, want)
+	}
+}
+
+// selectionCounter counts the rows that are selected.
+type selectionCounter struct {
+	table.Querier
+	selected *int
+}
+
+func (q selectionCounter) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range q.Querier.Select(ctx, query) {
+			if *q.selected++; !yield(x, err) {
+				return
+			}
+		}
+	}
+}
+
+func TestWorseSwitchIsNotReadRowByRow(t *testing.T) {
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	rows := roll(rand.New(rand.NewPCG(1, 2)), failed, phase{100, 0}, phase{100, 0.5}, phase{20_000, 1}, phase{100, 0.5})
+	querier := selectionCounter{historyQuerier{rows: rows}, new(0)}
+	c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, "a-1", "a-2", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if pair := c.Pairs[0]; pair.Verdict != Worse || !pair.Period.IsSequential || *querier.selected > 11_000 {
+		t.Errorf("got %q after %d rows. %s", pair.Summary, *querier.selected, pair.Period)
 	}
 }
