@@ -177,7 +177,7 @@ function setUpPolling(indicator) {
 
   // New rows would move what the user is reading, so ask only for their number then.
   document.addEventListener("htmx:config:request", ({ target, detail }) => {
-    if (target === list() && target.dataset.asOf && isUserReading()) {
+    if (target === list() && target.querySelector(".row-input") && isUserReading()) {
       detail.ctx.request.body.set("_as_of", target.dataset.asOf);
     }
   });
