@@ -113,12 +113,29 @@ var serverRoutes = []Route{
 	}},
 }
 
+// routePattern is one path of a Route. prefix is the part before its first wildcard.
+type routePattern struct {
+	prefix, pattern string
+	kind            RouteKind
+}
+
+// routePatterns has the paths of Routes by method, in their order. Each request is looked up, so the prefixes are cut once.
+var routePatterns = func() map[string][]routePattern {
+	patterns := make(map[string][]routePattern)
+	for _, route := range Routes {
+		for _, pattern := range route.Paths {
+			prefix, _, _ := strings.Cut(pattern, "*")
+			patterns[route.Method] = append(patterns[route.Method], routePattern{prefix, pattern, route.Kind})
+		}
+	}
+	return patterns
+}()
+
 // ClassifyRoute looks a request up in Routes. Neither a header nor the body can affect the result.
 func ClassifyRoute(method, requestPath string) RouteKind {
-	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
-	for _, route := range Routes {
-		if route.Method == method && slices.ContainsFunc(route.Paths, matches) {
-			return route.Kind
+	for _, route := range routePatterns[method] {
+		if strings.HasPrefix(requestPath, route.prefix) && matchRoute(route.pattern, requestPath) {
+			return route.kind
 		}
 	}
 	return RouteInference
@@ -198,6 +215,9 @@ func matchRoute(pattern, requestPath string) bool {
 	prefix, _, hasWildcard := strings.Cut(pattern, "*")
 	if !hasWildcard || !strings.HasPrefix(requestPath, prefix) {
 		return pattern == requestPath
+	}
+	if suffix := pattern[strings.LastIndexByte(pattern, '*')+1:]; !strings.HasSuffix(requestPath, suffix) {
+		return false
 	}
 	// A server may resolve /static/../predict to another route.
 	if path.Clean(requestPath) != requestPath || strings.ContainsAny(requestPath, `\%;`) {
