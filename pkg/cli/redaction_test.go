@@ -261,7 +261,7 @@ func (tr *traffic) redactInSidecar(t *testing.T) (texts []string) {
 		if event.Subject() == "" { // KServe's logger has sent it.
 			continue
 		}
-		redacted, ok := builder.Redact(event)
+		redacted, ok := builder.Redact(event, agentevent.Origin{})
 		if !ok || (len(event.Data()) > 0 && len(redacted.Data()) == 0 && strings.HasSuffix(event.Type(), "request")) {
 			t.Fatalf("%s: the sidecar has lost the request %s", event.Source(), event.Data())
 		}
