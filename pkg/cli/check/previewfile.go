@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package check
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,6 +26,8 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
+
+var documentSeparator = regexp.MustCompile(`(?m)^---`)
 
 // FileBinding is a binding in a manifest.
 type FileBinding struct {
@@ -48,7 +52,17 @@ func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ erro
 		return nil
 	}
 
-	decoder := yaml.NewYAMLOrJSONDecoder(transform.NewReader(file, unicode.BOMOverride(transform.Nop)), 4096)
+	text, err := io.ReadAll(transform.NewReader(file, unicode.BOMOverride(transform.Nop)))
+	if err != nil {
+		return nil, err
+	}
+	// YAML would keep only the last of two objects that lack a separator.
+	for _, document := range documentSeparator.Split(string(text), -1) {
+		if strings.Count("\n"+document, "\nkind:") > 1 {
+			return nil, errors.New("kind occurs twice in one document: separate the objects with ---")
+		}
+	}
+	decoder := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(text), 4096)
 	for {
 		var object unstructured.Unstructured
 		err := decoder.Decode(&object.Object)

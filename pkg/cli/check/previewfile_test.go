@@ -40,4 +40,9 @@ func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("%s: got %v and the error %v, want the bindings a and b", name, got, err)
 		}
 	}
+
+	_, err = check.ReadBindings(strings.NewReader(named(block, "a")+named(block, "b")), "demo")
+	if err == nil || !strings.Contains(err.Error(), "---") {
+		t.Errorf("without a separator: got the error %v, want one that asks for it", err)
+	}
 }
