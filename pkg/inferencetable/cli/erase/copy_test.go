@@ -27,6 +27,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
@@ -216,6 +217,24 @@ func TestCopyByTextHasTheLinesOfFind(t *testing.T) {
 	}
 }
 
+func TestCopyHasTheVotesFromBeforeAChangeOfTeamBy(t *testing.T) {
+	before := clitest.NewTable(t)
+	before.AddChat(1, "Hello", "Hello")
+	before.AddChat(2, "Hi", "Hi")
+	addScore(t, before, 2, "1", "Rude", table.ScoreAttached)
+	if err := before.Close(); err != nil {
+		t.Fatal(err)
+	}
+	source := clitest.NewTableWith(t, func(options *db.Options) {
+		options.TeamBy = "team"
+		if err := os.CopyFS(options.Dir, os.DirFS(before.Dir)); err != nil {
+			t.Fatal(err)
+		}
+	})
+	erase := "erase user_id=1 team=risk --yes --from " + source.URL + " --copy " + filepath.Join(t.TempDir(), "copy")
+	clitest.CheckResult(t, cli.Run(t, erase), 0, "Copied 1 request and 1 score", "Erased 1 score")
+}
+
 func TestNothingIsErasedWithoutACompleteCopy(t *testing.T) {
 	source, dir := clitest.NewTable(t), t.TempDir()
 	source.AddChat(1, "Hello", "Hello")
@@ -250,6 +269,7 @@ func TestNothingIsErasedWithoutACompleteCopy(t *testing.T) {
 		"--yes --copy --dry-run" + from:                       "invalid --copy",
 		"--yes --copy team=sales" + from:                      "invalid --copy",
 		"--yes --copy " + path + " --reason --dry-run" + from: "needs a text",
+		"--yes --reason --copy=" + path + from:                "needs a text",
 	} {
 		clitest.CheckResult(t, cli.Run(t, "erase user_id=1 "+args), 2, want)
 	}

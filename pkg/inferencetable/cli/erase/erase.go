@@ -160,8 +160,8 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if err := request.RequireLimit("--max-delete"); err != nil && o.isConfirmed && !o.isDryRun {
 		return err
 	}
-	if o.reason == "--dry-run" { // An empty variable in a script must not turn a dry run into an erasure.
-		return errors.New("--reason needs a text before --dry-run")
+	if strings.HasPrefix(o.reason, "--") { // An empty variable in a script must not drop --dry-run or --copy.
+		return fmt.Errorf("--reason needs a text before %s", o.reason)
 	}
 	if err := checkCopyPath(o.copyPath); err != nil && command.Flags().Changed("copy") {
 		return err

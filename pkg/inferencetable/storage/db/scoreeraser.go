@@ -63,7 +63,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 		for _, text := range matcher.SearchTexts() {
 			byText := filter
 			byText.Text = text
-			for row, err := range db.searchScores(ctx, store, byText) {
+			for row, err := range db.searchScores(ctx, store, byText, table.WithoutBodies) {
 				if err == nil {
 					if score, _ := scoring.ParseRow(row); !matcher.IsNamed(score) {
 						continue
@@ -78,14 +78,14 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 	}
 }
 
-// searchScores yields the score rows that contain the filter's text, within its period. It searches all teams, in case
-// --team-by has changed, but reports unreadable files only for the filter's team.
+// searchScores yields the score rows that have the filter's text and IDs, within its period. It searches all teams, in
+// case --team-by has changed, but reports unreadable files only for the filter's team.
 func (db *DB) searchScores(
-	ctx context.Context, store *scoreStore, filter table.Filter,
+	ctx context.Context, store *scoreStore, filter table.Filter, projection table.Projection,
 ) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		query := table.Query{Projection: table.WithoutBodies}
-		query.Filter = table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
+		query := table.Query{Projection: projection}
+		query.Filter = table.Filter{Text: filter.Text, IDs: filter.IDs, Since: filter.Since, Until: filter.Until}
 		var skipped table.UnreadableFiles
 		for row, err := range table.SkipUnreadable(store.table.executor.Select(ctx, query), &skipped) {
 			if !yield(row, err) {
@@ -127,11 +127,11 @@ func (db *DB) ReadScores(
 		if len(targets) == 0 && !filter.HasWords() {
 			return
 		}
-		query := table.Query{Filter: matcher.Files().Filter()}
+		candidates := matcher.Files().Filter()
 		for _, x := range targets {
-			query.Filter.IDs = append(query.Filter.IDs, x.CorrelationID)
+			candidates.IDs = append(candidates.IDs, x.CorrelationID)
 		}
-		for row, err := range store.table.executor.Select(ctx, query) {
+		for row, err := range db.searchScores(ctx, store, candidates, table.AllColumns) {
 			var selected rowset.Selection
 			if err == nil {
 				selected, err = matcher.Select(ctx, rowset.Rows{row}, rowset.Selection{0})
