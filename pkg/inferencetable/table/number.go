@@ -7,8 +7,10 @@ package table
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 // NumberPattern matches what [ParseNumber] accepts, in the syntax of both Go and Java. It is for query engines.
@@ -24,7 +26,8 @@ func ParseNumber(text string) (number float64, isNumber bool) {
 	return number, true
 }
 
-// OrdersAttribute reports whether the comparison reads a metadata attribute as a number, as permille>800 does.
+// OrdersAttribute reports whether the comparison reads a metadata attribute as a number, as permille>800 does. With
+// the beginning of a pseudonym it compares text instead, which is how a query finds the pseudonyms of a key.
 func (c Comparison) OrdersAttribute() bool {
-	return c.Operator.HasOrder() && c.ParsedField().IsMetadata()
+	return c.Operator.HasOrder() && c.ParsedField().IsMetadata() && !strings.HasPrefix(c.Value, pseudonym.Prefix)
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package erase
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -21,9 +22,11 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
@@ -266,6 +269,59 @@ func TestEraseByAnAddressFailsBesidePseudonyms(t *testing.T) {
 	followCommands(t, s.run(byText))
 	clitest.CheckResult(t, s.run(byText), 0)
 	checkRows(t, "b", s.servers...)
+}
+
+func TestEraseByAnAddressFailsBesideHerVotes(t *testing.T) {
+	key, s := newKeyFile(t, "key"), newShop(t, 1)
+	addLinked(t, "a llm 100 userid="+key.Pseudonym(ada)+" email="+ada+"\nexchange-1 shop 100 userid=bob", s.servers...)
+	addScore(t, s.servers[0], 1, key.Pseudonym("eve@example.com"), "Polite", table.ScoreAttached)
+	byText := "erase --yes --max-delete=9 " + ada + key.flag
+	clitest.CheckResult(t, s.run(byText+" --dry-run"), 0)
+
+	addScore(t, s.servers[0], 1, key.Pseudonym(ada), "Rude", table.ScoreAttached)
+	clitest.CheckResult(t, s.run(byText), 1, "user_id="+ada)
+	clitest.CheckResult(t, s.run("erase --yes user_id="+ada+key.flag), 0, "Erased 1 score")
+	clitest.CheckResult(t, s.run(byText), 0)
+}
+
+// groupCounter counts the groups that a table returns. With isOld, it refuses what a server of 0.5 does.
+type groupCounter struct {
+	table.Querier
+	groups int
+	isOld  bool
+}
+
+func (c *groupCounter) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	if c.isOld && len(query.Filter.Comparisons) > 0 {
+		return table.Aggregation{}, table.Invalidf("cannot compare an attribute")
+	}
+	result, err := c.Querier.Aggregate(ctx, query)
+	c.groups += len(result.Groups)
+	return result, err
+}
+
+func TestSearchForMissingKeysFetchesFewValues(t *testing.T) {
+	const rows = 150
+	common, rare, source := newKeyFile(t, "common"), newKeyFile(t, "rare"), clitest.NewTable(t)
+	lines := "z llm 100 order=psn_player customer=" + rare.Pseudonym("z")
+	for n := range rows {
+		lines += fmt.Sprintf("\nr%d llm 100 order=%[1]d customer=%s", n, common.Pseudonym(fmt.Sprint(n)))
+	}
+	addLinked(t, lines, source)
+	servers, err := tableclient.ConnectAll(t.Context(), []string{source.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	both := slices.Sorted(slices.Values([]string{common.ID(), rare.ID()}))
+	for field, want := range map[string][]string{"order": nil, "customer": both, "metadata.customer": both} {
+		for _, isOld := range []bool{false, true} {
+			counter := &groupCounter{Querier: servers[0], isOld: isOld}
+			got, err := erasure.Table{Querier: counter}.FindMissingKeys(t.Context(), table.Filter{}.With(field, "7"), nil)
+			if err != nil || !slices.Equal(got, want) || (counter.groups > rows) != isOld {
+				t.Errorf("%s, old: %t: got %q from %d groups and %v, want %q", field, isOld, got, counter.groups, err, want)
+			}
+		}
+	}
 }
 
 func TestEraseOfAnAddressIgnoresCase(t *testing.T) {

@@ -8,6 +8,7 @@ package erasure
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,6 +22,9 @@ import (
 
 // maxMissingKeys limits the keys that are named, because a client can send a pseudonym of any key.
 const maxMissingKeys = 20
+
+// maxGroups limits the pseudonyms that one query returns, because one is enough to name its key.
+const maxGroups = 100
 
 // warningTimeout bounds the search for pseudonyms beside a query, which reads a column of all rows in its scope.
 const warningTimeout = 5 * time.Second
@@ -64,7 +68,7 @@ func (t Table) FindMissingKeys(ctx context.Context, filter table.Filter, accepte
 		}
 		known := slices.Concat(ids, accepted)
 		for _, field := range table.PseudonymFields(name) {
-			if err := t.visitValues(ctx, candidates(scope, field, known), field, noteUnless(known)); err != nil {
+			if err := t.visitValues(ctx, scope, field, known, noteUnless(known)); err != nil {
 				return nil, fmt.Errorf("look for pseudonyms in %s: %w", field, err)
 			}
 		}
@@ -93,21 +97,19 @@ func (t Table) DescribeMissingKeys(ctx context.Context, filter table.Filter) str
 	return ""
 }
 
-// IsPseudonymKept reports whether an erasure by a text leaves rows that have the text's pseudonym under a key.
+// IsPseudonymKept reports whether an erasure by a text leaves rows or votes with the text's pseudonym under a key.
 func (t Table) IsPseudonymKept(ctx context.Context, filter table.Filter, key *pseudonym.Key) (bool, error) {
 	filter.Search = key.Pseudonym(filter.Text)
 	matching, matchingErr := table.Count(ctx, t.Querier, filter)
 	filter.Text = ""
 	all, err := table.Count(ctx, t.Querier, filter)
-	return all.Exchanges > matching.Exchanges, cmp.Or(matchingErr, err)
+	filter.Text, filter.Search = filter.Search, ""
+	votes, votesErr := t.countScores(ctx, filter)
+	return all.Exchanges > matching.Exchanges || votes.ofOthers > 0, cmp.Or(matchingErr, err, votesErr)
 }
 
-// candidates narrows scope to the rows whose field may have a pseudonym of a key that is not known. Only a column can
-// be compared by order.
+// candidates narrows scope to the rows whose field may have a pseudonym of a key that is not known.
 func candidates(scope table.Filter, field string, known []string) table.Filter {
-	if parsed := table.ParseField(field); parsed.IsMetadata() {
-		return scope.With(table.MetadataField(parsed.MetadataKey), table.AnyValue)
-	}
 	for _, id := range known {
 		if id != "" {
 			scope = scope.Excluding(hasPrefix(field, pseudonym.Prefix+id))
@@ -116,17 +118,34 @@ func candidates(scope table.Filter, field string, known []string) table.Filter {
 	return scope.Matching(hasPrefix(field, pseudonym.Prefix))
 }
 
-// visitValues visits each value of a field at least once. It reads rows only if there are too many values to group by.
-func (t Table) visitValues(ctx context.Context, filter table.Filter, field string, visit func(string)) error {
-	query := table.AggregateQuery{Filter: filter, GroupBy: []string{field}, Limit: table.MaxGroups}
+// visitValues visits a value of a field for each key that is not known. It reads rows only if there are too many values
+// to group by, and none of the groups has a new key.
+func (t Table) visitValues(
+	ctx context.Context, scope table.Filter, field string, known []string, visit func(string),
+) error {
+	if parsed := table.ParseField(field); parsed.IsMetadata() {
+		scope = scope.With(table.MetadataField(parsed.MetadataKey), table.AnyValue)
+	}
+	query := table.AggregateQuery{Filter: candidates(scope, field, known), GroupBy: []string{field}, Limit: maxGroups}
 	found, err := t.Querier.Aggregate(ctx, query)
+	if errors.Is(err, table.ErrInvalid) { // A server of 0.5 compares only columns by order.
+		query.Filter, query.Limit = scope, table.MaxGroups
+		found, err = t.Querier.Aggregate(ctx, query)
+	}
+	seen := slices.Clone(known)
 	for _, group := range found.Groups {
 		visit(group.Values[0])
+		if id := pseudonym.KeyID(group.Values[0]); id != "" && !slices.Contains(seen, id) {
+			seen = append(seen, id)
+		}
 	}
-	if err != nil || len(found.Others) == 0 {
+	switch {
+	case err != nil, len(found.Others) == 0:
 		return err
+	case len(known) < len(seen) && len(seen) <= maxMissingKeys:
+		return t.visitValues(ctx, scope, field, seen, visit)
 	}
-	return t.visitRows(ctx, filter, visit, func(x *table.Exchange) []string {
+	return t.visitRows(ctx, query.Filter, visit, func(x *table.Exchange) []string {
 		return rowfilter.MatchingValues(table.ParseField(field), x)
 	})
 }
@@ -151,9 +170,9 @@ func replaceableValues(x *table.Exchange) []string {
 	return slices.AppendSeq([]string{x.UserID, x.SessionID, x.RequestID, x.ClientRequestID}, maps.Values(x.Metadata))
 }
 
-// hasPrefix returns conditions that hold if a column continues prefix as a pseudonym does, with characters below ~.
-func hasPrefix(column, prefix string) table.Exclusion {
+// hasPrefix returns conditions that hold if a field continues prefix as a pseudonym does, with characters below ~.
+func hasPrefix(field, prefix string) table.Exclusion {
 	return table.Exclusion{
-		{Field: column, Operator: table.Greater, Value: prefix}, {Field: column, Operator: table.Less, Value: prefix + "~"},
+		{Field: field, Operator: table.Greater, Value: prefix}, {Field: field, Operator: table.Less, Value: prefix + "~"},
 	}
 }

@@ -151,7 +151,8 @@ func (r Request) Validate() error {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}
 	// Refuse to compare an attribute. It would miss the masked values, and the name may be a misspelled column.
-	if i := slices.IndexFunc(r.Filter.Comparisons, table.Comparison.OrdersAttribute); i >= 0 {
+	comparesAttribute := func(c table.Comparison) bool { return c.ParsedField().IsMetadata() }
+	if i := slices.IndexFunc(r.Filter.Comparisons, comparesAttribute); i >= 0 {
 		return table.Invalidf("refusing to erase by %.100q, which compares an attribute and not a column: "+
 			"name one value with =, or list the requests with find, and erase them by id", r.Filter.Comparisons[i])
 	}
