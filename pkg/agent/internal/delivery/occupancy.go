@@ -125,9 +125,7 @@ func (s *scheduler) measure(now time.Time, r room) occupancy {
 
 	for class, total := range s.totals {
 		total.remedies = [remedyCount]bool{}
-		if total.bytes == 0 {
-			delete(s.totals, class)
-		} else if class.room == r {
+		if class.room == r {
 			total.remedies = add(class, total.bytes)
 		}
 	}
