@@ -147,6 +147,15 @@ func TestWhatAFullBufferGivesUp(t *testing.T) {
 	}
 }
 
+func TestEmptyTotalsAreDroppedWhileThereIsRoom(t *testing.T) {
+	s, now := newDefaultScheduler(), simulationStart
+	addReserved(s, now, cloudevent.TypeRequest, 100)
+	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusAccepted})
+	if s.expire(now); len(s.totals) > 0 {
+		t.Errorf("%d totals are left without an event", len(s.totals))
+	}
+}
+
 // BenchmarkCrowdedTick measures how long a tick holds the lock that requests take, with a full buffer in an outage.
 func BenchmarkCrowdedTick(b *testing.B) {
 	const events = 40_000
