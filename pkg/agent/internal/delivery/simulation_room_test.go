@@ -58,11 +58,15 @@ func (h *history) checkRoom(report reporter) {
 	hasIdleDeadLetterSink := h.hasDeadLetterSink && h.deadLetterOutage.answer == "" && !h.limitsDeadLetters
 	var failedBytes int64
 	for _, e := range h.events {
+		leastBytes := min(e.body.bytes, minReducibleBytes)
+		if h.isKServe {
+			leastBytes = e.body.bytes // Such an event keeps its body.
+		}
 		if e.hasFailed || h.selects(e) {
-			failedBytes += int64(min(e.body.bytes, minReducibleBytes)) + event.MinOverhead
+			failedBytes += int64(leastBytes) + event.MinOverhead
 		}
 		looksTooLarge := h.looksTooLarge(e) || (e.isPoisoned && e.body.class() == "large")
-		if e.omitted == event.OmittedSize && h.tooLarge == "" && !looksTooLarge {
+		if e.omitted == event.OmittedSize && h.tooLarge == "" && !looksTooLarge && !h.followsRefusedSize(e) {
 			report("reason", "%s was called too large", e)
 		}
 		isSpared := h.keepsBodies() || (hasIdleDeadLetterSink && !h.hasUsageEvents)
@@ -73,7 +77,7 @@ func (h *history) checkRoom(report reporter) {
 	// Attempts may hold half of the buffer, and a quarter of the rest stays with failing events.
 	mayEvict := failedBytes > h.limiter.Limit()/10 || h.retry != nil || h.hasDeadLetterSink
 	if !mayEvict && h.stats.Lost[event.LostRetries] > 0 {
-		report("waits", "events were evicted, although they would take only %d KB without their bodies", failedBytes/1000)
+		report("waits", "events were evicted, although they would take only %d KB in their smallest form", failedBytes/1000)
 	}
 	if !h.hasSpool && !h.keepsBodies() {
 		for _, at := range h.unbilledAt {
