@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "062ff57b"
+    knative.dev/example-checksum: "c3df5287"
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
