@@ -36,7 +36,6 @@ func TestInvalidResponseIsLoggedWithoutItsContent(t *testing.T) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 	tests := map[string]struct{ response, wantCause string }{
 		"no status line": {"secret\r\n\r\n", "malformed HTTP response"},
-		"status":         {"HTTP/1.1 099 secret\r\nContent-Length: 0\r\n\r\n", "malformed HTTP status code"},
 		"header":         {"HTTP/1.1 200 OK\r\nsecret\r\n\r\n", "malformed MIME header"},
 		"length":         {"HTTP/1.1 200 OK\r\nContent-Length: secret\r\n\r\n", "bad Content-Length"},
 		"encoding":       {"HTTP/1.1 200 OK\r\nTransfer-Encoding: secret\r\n\r\n", "unsupported transfer encoding"},

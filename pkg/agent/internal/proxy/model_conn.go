@@ -98,9 +98,6 @@ func (c *modelConn) readResponse(r *http.Request, writer *requestWriter) (*http.
 		if err != nil {
 			return nil, err
 		}
-		if response.StatusCode < http.StatusContinue { // ReadResponse accepts it, but WriteHeader would panic.
-			return nil, errors.New("malformed HTTP status code")
-		}
 		if response.StatusCode/100 != 1 || response.StatusCode == http.StatusSwitchingProtocols {
 			c.limit.N = math.MaxInt64
 			writer.decide(!response.Close) // Only a connection that stays open needs a body that nobody has asked for.
