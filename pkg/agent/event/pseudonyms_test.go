@@ -306,6 +306,7 @@ func TestPseudonymsInMalformedJSON(t *testing.T) {
 		`'{"user":"ada"}'`:                                true,
 		`{“user”: “ada”}`:                                 true,
 		`'Tis the user: a fool`:                           false,
+		`'user': this key names the caller`:               false,
 		`{'user': 'ada'}`:                                 true,
 		`{a: 1, user: "ada"}`:                             true,
 		`{\"user\":\"ada\"}`:                              true,

@@ -101,6 +101,7 @@ type pathReader struct {
 func (r *pathReader) read(data []byte) []edit {
 	e := &editor{pass: r.pass, text: jsonview.View(data)}
 	trimmed := e.text[skipSpace(e.text, 0):]
+	isInShellQuotes := strings.HasPrefix(trimmed, "'") && jsonview.StartsWithContainer(trimmed[1:])
 	// A client can give JSON any content type.
 	switch kind := bodyparse.Sniff(r.source.Body.ContentType, data); {
 	case kind == bodyparse.Events:
@@ -115,7 +116,7 @@ func (r *pathReader) read(data []byte) []edit {
 		r.readDocuments(e, start, len(e.text), kind)
 	case kind != bodyparse.Multipart && jsonview.StartsWithContainer(e.text):
 		r.readDocuments(e, 0, len(e.text), kind)
-	case kind == bodyparse.Text && (strings.HasPrefix(trimmed, `"`) || strings.HasPrefix(trimmed, "'")):
+	case kind == bodyparse.Text && (strings.HasPrefix(trimmed, `"`) || isInShellQuotes):
 		r.checkUnread(e.text) // It may be JSON that is encoded twice, or that has kept the quotes of a shell.
 	default:
 		for _, paths := range r.Paths {
