@@ -110,7 +110,7 @@ func TestCopyOfTheUserOfAnOversizedBodyGetsItsPseudonym(t *testing.T) {
 	const ada = "ada@example.com"
 	body := event.Body{
 		ContentType: "application/json", Data: []byte(`{"messages":[`), Size: 2 << 20, Complete: true, Omitted: event.OmittedSize,
-		ScannedFields: payload.FieldValues{"metadata.who": "Ada@example.com", "metadata.app": "chat"},
+		ScannedFields: payload.FieldValues{"metadata.who": "Ada@example.com", "metadata.app": "chat", "user": ada},
 		ScannedClaims: &payload.Claims{User: payload.Claim{Field: "user", Value: ada}},
 	}
 	for _, test := range []struct {
