@@ -35,6 +35,7 @@ var notInCI = map[string]string{
 	"verify":      "runs with MODULES, and make lint checks the other module",
 	"lint":        "make verify runs it",
 	"conformance": "make e2e runs its test",
+	"wire":        "needs the build from before a change",
 	"codegen":     "writes files, which make verify compares",
 	"screenshots": "writes files",
 	"release":     "make e2e SUITE=release runs it",
