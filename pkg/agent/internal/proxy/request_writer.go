@@ -7,6 +7,7 @@ package proxy
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	// smallBodyBytes is the size up to which a request's body may share a write with its header.
+	// smallBodyBytes is the size of the server's read buffer. No larger body arrives in one read.
 	smallBodyBytes = 4 << 10
 	// continueTimeout is how long a body waits for the model server's response to "Expect: 100-continue".
 	continueTimeout = time.Second
@@ -32,9 +33,6 @@ var (
 )
 
 // requestWriter writes one request to the model server. It is also the body that Request.Write reads.
-//
-// net/http cannot tell whether a body has arrived, and a read that times out ends the client's connection. So each body
-// is read by a goroutine, and a response can pass an upload that has paused.
 type requestWriter struct {
 	conn    *modelConn
 	request http.Request
@@ -44,8 +42,7 @@ type requestWriter struct {
 	// done is closed when the goroutine ends, if there is one. Until then, the fields below belong to it.
 	done chan struct{}
 
-	buffer           *bufio.Writer
-	isSmall, hasRead bool
+	hasRead bool
 	// bodyErr has ended the body, and err the writing.
 	bodyErr, err error
 }
@@ -59,16 +56,33 @@ func newRequestWriter(conn *modelConn, r *http.Request) *requestWriter {
 	if r.ProtoAtLeast(1, 1) && httpguts.HeaderValuesContainsToken(r.Header["Expect"], "100-continue") {
 		w.proceed = make(chan bool, 1)
 	}
-	w.isSmall = w.proceed == nil && 0 < r.ContentLength && r.ContentLength <= smallBodyBytes
 	return w
 }
 
-// start writes a request without a body, and begins to write any other.
+// start writes a request whose body is small and has arrived, or that has none. It leaves any other to a goroutine, so
+// that a response can pass an upload that has paused.
 func (w *requestWriter) start() error {
 	w.conn.skipsTimeWait.Store(false)
 	if w.body == nil {
 		return w.write()
 	}
+	r, client := &w.request, w.conn.client.cleartext
+	isSmall := 0 < r.ContentLength && r.ContentLength <= smallBodyBytes && len(r.Header["Expect"]) == 0
+	if isSmall && client != nil && r.ProtoMajor == 1 {
+		buffer := largeBuffers.get()
+		defer largeBuffers.put(buffer)
+		arrived := client.readArrived(w, *buffer)
+		if w.bodyErr == io.EOF {
+			defer w.body.Close()
+			r.Body = io.NopCloser(bytes.NewReader(arrived)) // Request.Write sends such a body together with the header.
+			return w.write()
+		}
+		r.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(bytes.Clone(arrived)), w), w}
+	}
+
 	w.done = make(chan struct{})
 	go func() {
 		defer close(w.done)
@@ -79,30 +93,17 @@ func (w *requestWriter) start() error {
 	return nil
 }
 
-// unflushedWriter hides a bufio.Writer from Request.Write, which would flush it after the header.
-type unflushedWriter struct {
-	io.Writer
-	io.ByteWriter
-	io.StringWriter
-}
-
 func (w *requestWriter) write() error {
-	w.buffer = writeBuffers.Get().(*bufio.Writer)
-	w.buffer.Reset(w.conn)
+	buffer := writeBuffers.Get().(*bufio.Writer)
+	buffer.Reset(w.conn)
 	defer func() {
-		w.buffer.Reset(nil)
-		writeBuffers.Put(w.buffer)
-		w.buffer = nil
+		buffer.Reset(nil)
+		writeBuffers.Put(buffer)
 	}()
-
-	var out io.Writer = w.buffer
-	if w.isSmall {
-		out = unflushedWriter{w.buffer, w.buffer, w.buffer}
-	}
-	if err := w.request.Write(out); err != nil {
+	if err := w.request.Write(buffer); err != nil {
 		return err
 	}
-	return w.buffer.Flush()
+	return buffer.Flush()
 }
 
 func (w *requestWriter) Read(p []byte) (n int, _ error) {
@@ -114,10 +115,6 @@ func (w *requestWriter) Read(p []byte) (n int, _ error) {
 	case isFirst && w.proceed != nil && !w.isBodyWanted():
 		w.bodyErr = errBodyNotWanted
 		return 0, w.bodyErr
-	case isFirst && w.isSmall:
-		defer flushSoon(w.buffer.Flush).stop()
-	case w.isSmall:
-		_ = w.buffer.Flush() // The next write reports a failure.
 	}
 	n, w.bodyErr = w.body.Read(p)
 	return n, w.bodyErr
