@@ -32,9 +32,11 @@ var (
 // volatileAttributes differ between two runs of a session.
 var volatileAttributes = []string{"correlationid", "agentsequence", "agentinstance", "durationms", "firstbytems"}
 
-// rulesBrokenBefore06 cannot be compared with 0.5, which takes idle bytes for an answer or leaves a connection open.
+// rulesBrokenBefore06 cannot be compared with 0.5, which is late to notice what happens to an idle connection, and
+// leaves one open after a refused upgrade.
 var rulesBrokenBefore06 = []string{
-	"not with bytes that arrive while it is idle", "no tunnel that the client has not asked for",
+	"not with bytes that arrive while it is idle", "not once the model has closed it",
+	"no tunnel that the client has not asked for",
 }
 
 // TestWireAgainstEarlierBuild plays the rules and seeded sessions through two sidecars, and compares what the client,
@@ -74,7 +76,7 @@ func TestWireAgainstEarlierBuild(t *testing.T) {
 				wanted = append(wanted, want[i])
 				news := slices.DeleteFunc(gotten, func(seen string) bool { return slices.Contains(wanted, seen) })
 				if len(news) > repeats/2 {
-					t.Errorf("%s: got\n%s\nwant\n%s", script.name, news[0], want[i])
+					t.Errorf("%s: %s, in\n%s", script.name, firstDifference(news[0], want[i]), news[0])
 				} else {
 					t.Logf("%s has raced: %s", script.name, firstDifference(got[i], want[i]))
 				}
@@ -140,7 +142,7 @@ func (b *wireBuild) playAll(t *testing.T, scripts []wireScript) (transcripts []s
 	for i, s := range sessions {
 		b.sessions.Delete(s.path[1:])
 		lines := append(s.transcript, slices.Sorted(slices.Values(events[s.path]))...)
-		transcripts = append(transcripts, strings.ReplaceAll(strings.Join(lines, "\n"), s.path, "PATH"))
+		transcripts = append(transcripts, strings.ReplaceAll(strings.Join(lines, "\n"), s.path[1:], "PATH"))
 		exchanges += counts[i]
 	}
 	return transcripts, exchanges
@@ -335,12 +337,13 @@ func (x randomExchange) playResponse() bool {
 	}
 	x.clientReads(-1)
 
-	if x.oneIn(20) {
+	// A response without a body can leave its connection idle before the model closes it.
+	if x.oneIn(20) || (framing == "to close" && !x.response.Close) {
 		x.model.send(x.pick("", "HTTP/1.1 408 Idle\r\nContent-Length: 0\r\n\r\n", wireOK))
 		if x.oneIn(2) {
 			x.model.Close()
 		}
-		time.Sleep(20 * time.Millisecond) // The earlier build needs time to notice.
+		time.Sleep(100 * time.Millisecond) // The earlier build needs time to notice.
 	}
 	return !x.response.Close
 }
