@@ -129,6 +129,7 @@ linters:
           list-mode: lax
           files: ["**/pkg/inferencetable/cli/**", "!$test"]
           allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+            github.com/sidenote-dev/sidenote/pkg/version,
             github.com/sidenote-dev/sidenote/pkg/exitstatus,
             github.com/sidenote-dev/sidenote/pkg/inferencetable]
           deny: *other-folders

@@ -151,7 +151,7 @@ func (b *connBody) Read(p []byte) (n int, _ error) {
 	}
 	n, b.err = b.body.Read(p)
 	switch r := b.response.Request; {
-	case b.err == io.EOF:
+	case errors.Is(b.err, io.EOF):
 		b.conn.skipsTimeWait.Store(b.conn.transport.wouldHoldPort(b.conn) && !b.conn.transport.config.IsProbe(r))
 	case b.err != nil:
 		b.err = cmp.Or(context.Cause(r.Context()), b.err)
@@ -164,7 +164,7 @@ func (b *connBody) Close() error {
 		return nil
 	}
 	c := b.conn
-	isRead := b.err == io.EOF && c.reader.Buffered() == 0 && len(c.socket.unread) == 0
+	isRead := errors.Is(b.err, io.EOF) && c.reader.Buffered() == 0 && len(c.socket.unread) == 0
 	if isRead && allowsReuse(b.response) && c.transport.mayKeepIdleConn() && b.writer.isWritten() {
 		c.client.keepIdleConn(c)
 	} else {

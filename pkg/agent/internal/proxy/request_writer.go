@@ -72,7 +72,7 @@ func (w *requestWriter) start() error {
 		buffer := largeBuffers.get()
 		defer largeBuffers.put(buffer)
 		arrived := client.readArrived(w, *buffer)
-		if w.bodyErr == io.EOF {
+		if errors.Is(w.bodyErr, io.EOF) {
 			defer w.body.Close()
 			r.Body = io.NopCloser(bytes.NewReader(arrived)) // Request.Write sends such a body together with the header.
 			return w.write()
@@ -146,7 +146,7 @@ func (w *requestWriter) abort() error {
 	}
 	w.decide(false)
 	<-w.done
-	if w.bodyErr == io.EOF || errors.Is(w.bodyErr, errBodyNotWanted) {
+	if errors.Is(w.bodyErr, io.EOF) || errors.Is(w.bodyErr, errBodyNotWanted) {
 		return nil
 	}
 	return w.bodyErr

@@ -54,7 +54,7 @@ func (p *proxiedRequest) tunnel(request *http.Request, response *http.Response) 
 	go pass(model, client)
 	go pass(client, model)
 	if <-ended == nil { // After a half-close, the other direction goes on.
-		<-ended
+		<-ended //nolint:errcheck // Either way, the tunnel has ended.
 	}
 }
 
