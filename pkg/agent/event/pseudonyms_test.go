@@ -307,6 +307,8 @@ func TestPseudonymsInMalformedJSON(t *testing.T) {
 		`{“user”: “ada”}`:                                 true,
 		`'Tis the user: a fool`:                           false,
 		`'user': this key names the caller`:               false,
+		`'"{\"user\":\"ada\"}"'`:                          true,
+		`'[INST] Why is "user": 1`:                        false,
 		`{'user': 'ada'}`:                                 true,
 		`{a: 1, user: "ada"}`:                             true,
 		`{\"user\":\"ada\"}`:                              true,

@@ -101,7 +101,9 @@ type pathReader struct {
 func (r *pathReader) read(data []byte) []edit {
 	e := &editor{pass: r.pass, text: jsonview.View(data)}
 	trimmed := e.text[skipSpace(e.text, 0):]
-	isInShellQuotes := strings.HasPrefix(trimmed, "'") && jsonview.StartsWithContainer(trimmed[1:])
+	unquoted := strings.TrimLeft(trimmed, "'")
+	isJSON := jsonview.StartsWithContainer(unquoted) || strings.HasPrefix(unquoted, `"`)
+	isInShellQuotes := unquoted != trimmed && isJSON && !bodyparse.IsBracketedText(unquoted)
 	// A client can give JSON any content type.
 	switch kind := bodyparse.Sniff(r.source.Body.ContentType, data); {
 	case kind == bodyparse.Events:
