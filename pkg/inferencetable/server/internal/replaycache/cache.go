@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 // Package replaycache keeps the results of recent replays in memory, for the web UI.
 //
 // All replays, including running ones, share one byte budget. If it is exceeded, results are evicted from a replay that
-// has more than half of it, or else from the oldest. Those closest to the recorded response go first. A finished replay
-// without results is dropped next.
+// has more than half of it, or else from the oldest. Users open a replay to see what changed, so the results that
+// differ least from the recorded answer are evicted first. A finished replay that has no results left is dropped next.
 package replaycache
 
 import (

@@ -34,7 +34,9 @@ func (f *Finder) Hint(name string) string {
 	return name[max(0, len(name)-labelReach):]
 }
 
-// FindAfter returns what a hint reveals in a value. It reads {"phone":"4155552671"} as the text "phone: 4155552671".
+// FindAfter finds values that only their field's name identifies, such as digits under "phone". The patterns expect a
+// label in front of such a value, so it searches {"phone":"4155552671"} as the text "phone: 4155552671". hint is what
+// [Finder.Hint] returns for the name, and the offsets of the matches are relative to value.
 func (f *Finder) FindAfter(hint, value string) []Match {
 	const maxNumberBytes = 64
 
