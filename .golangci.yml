@@ -88,29 +88,35 @@ linters:
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
           deny: *other-folders
+        bodies:
+          list-mode: lax
+          files: ["**/pkg/inferencetable/bodies/**", "!$test"]
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+            &bodies github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies]
+          deny: *other-folders
         table:
           list-mode: lax
           files: ["**/pkg/inferencetable/table/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings, *bodies,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         storage:
           list-mode: lax
           files: ["**/pkg/inferencetable/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings, *bodies,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         sink:
           list-mode: lax
           files: ["**/pkg/inferencetable/sink/**", "!$test"]
-          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings, *bodies,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         analysis:
           list-mode: lax
           files: ["**/pkg/inferencetable/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings, *bodies,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
@@ -118,7 +124,7 @@ linters:
         server:
           list-mode: lax
           files: ["**/pkg/inferencetable/server/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings,
+          allow: [*cloudevent, *internal, *network, *payload, *pseudonym, *settings, *bodies,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/server,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
@@ -180,7 +186,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure, desc: this package only reads the table}
         no-io:
           list-mode: lax
-          files: ["**/pkg/inferencetable/{table,storage/query,server/conversation}/**", "**/transcript/**",
+          files: ["**/pkg/inferencetable/{bodies,table,storage/query,server/conversation}/**", "**/transcript/**",
             "!$test", "!**/pkg/**/*test/*.go"]
           deny:
             - {pkg: database/, desc: &no-io this package does no I/O}
@@ -217,7 +223,7 @@ linters:
             - {pkg: github.com/yuin/goldmark, desc: only package web writes HTML}
         owner-wire-formats:
           list-mode: lax
-          files: ["**/pkg/inferencetable/{server,storage,table}/**", "!**/server/{exchangeevent,ingest,otlp}/**",
+          files: ["**/pkg/inferencetable/{bodies,server,storage,table}/**", "!**/server/{exchangeevent,ingest,otlp}/**",
             "!$test", "!**/pkg/**/*test/*.go"]
           deny:
             - {pkg: github.com/cloudevents/, desc: only packages ingest and exchangeevent know CloudEvents}

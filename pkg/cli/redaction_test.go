@@ -32,12 +32,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	agentevent "github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )

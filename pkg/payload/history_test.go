@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -17,6 +17,6 @@ SPDX-License-Identifier: Apache-2.0
 //   - membudget divides a server's memory among requests and caches.
 //   - wholetable joins the interfaces into a whole table, and storetest tests their implementations.
 //
-// None of them knows a backend. Of the neighboring folders, storage implements the interfaces, server serves them over
-// HTTP, and analysis reads them. See docs/table/architecture.md.
+// None of them knows a backend. Of the neighboring folders, bodies reads payloads, storage implements the interfaces,
+// server serves them over HTTP, and analysis reads them. See docs/table/architecture.md.
 package table

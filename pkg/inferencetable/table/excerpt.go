@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )

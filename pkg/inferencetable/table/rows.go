@@ -7,7 +7,7 @@ package table
 
 import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 // FeatureNamesAttribute is the metadata attribute that names the features of a model, separated by commas.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/x448/float16"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 // cellRef points to one cell of a packedCells.

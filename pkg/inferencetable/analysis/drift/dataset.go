@@ -14,8 +14,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared. An export of rows is

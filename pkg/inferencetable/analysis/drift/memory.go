@@ -9,8 +9,8 @@ import (
 	"context"
 	"unsafe"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // These sizes include the spare capacity of slices and maps.

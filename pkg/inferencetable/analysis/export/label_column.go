@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 // labelColumn converts a column of [Labels] that has only numbers, only booleans or only times. Among texts, 1,2 can be

@@ -14,8 +14,8 @@ import (
 	"os"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // batch is the rows of one exchange.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 var errCorrupt = errors.New("the file is corrupt")

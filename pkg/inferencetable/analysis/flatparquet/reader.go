@@ -17,7 +17,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 // Reader reads a data frame that pandas, PyArrow, Polars, DuckDB, Spark or a [Writer] has written. It reads one column

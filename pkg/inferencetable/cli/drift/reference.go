@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 // recordSample reads up to [drift.MaxRows] rows of a spreadsheet. It keeps only the columns that are

@@ -18,9 +18,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // formatColumns returns a line for each column after the fixed ones, or with all for each but the time. Strings are

@@ -21,11 +21,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 func TestRedactedElementIsNotMissing(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -8,8 +8,8 @@ package rowfilter
 import (
 	"context"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 )

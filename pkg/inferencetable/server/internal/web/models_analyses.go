@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

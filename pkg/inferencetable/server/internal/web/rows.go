@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 )
 
 const tensorsPrefix = `{"model_name":"m","id":"1","parameters":null,"outputs":[{"name":"p","datatype":"FP32",`

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -8,7 +8,7 @@ package llmtext
 import (
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
