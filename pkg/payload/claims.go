@@ -63,20 +63,25 @@ func (d Decoder) isImageRequest() bool {
 // lettaDefaultUser is the user that Letta 0.16 sends for everybody, unless its caller names one.
 const lettaDefaultUser = "user-00000000-0000-4000-8000-000000000000"
 
-// NormalizeUser returns the user that a request's claim names, or "" if it names nobody, as Letta's default does.
-//
-// Claude Code 2.1 writes a JSON object, such as {"device_id":"5e","account_uuid":"","session_id":"c4"}, which would
-// make each session another user. The user of an object with a session_id is its account, or else its device. Other
-// values stay as they are.
+// SessionInUser returns the session within a user's ID, if that ID is a JSON object. Claude Code 2.1 writes one, such
+// as {"device_id":"5e","account_uuid":"","session_id":"c4"}.
+func SessionInUser(value string) (session gjson.Result, isObject bool) {
+	if !gjson.Parse(value).IsObject() {
+		return gjson.Result{}, false
+	}
+	return gjson.Get(value, "session_id"), true
+}
+
+// NormalizeUser returns the user that a request's claim names, or "" if it names nobody, as Letta's default does. An ID
+// with a [SessionInUser] would make each session another user, so its user is its account, or else its device.
 func NormalizeUser(value string) string {
 	if value == lettaDefaultUser {
 		return ""
 	}
-	object := gjson.Parse(value)
-	if !object.IsObject() || !object.Get("session_id").Exists() || !jsonview.IsValid(value) {
+	if session, _ := SessionInUser(value); !session.Exists() || !jsonview.IsValid(value) {
 		return value
 	}
-	return jsonview.Label(jsonview.FirstField(object, "account_uuid", "device_id"))
+	return jsonview.Label(jsonview.FirstField(gjson.Parse(value), "account_uuid", "device_id"))
 }
 
 // userFields are in the order of precedence. A gateway that translates to OpenAI's API may copy metadata.user_id to user.

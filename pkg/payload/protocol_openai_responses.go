@@ -24,6 +24,9 @@ const ProtocolOpenAIResponses Protocol = "openai-responses"
 // always answered with a stream.
 const ResponseCreate = "response.create"
 
+// EchoedRequestPrefix starts the paths under which a frame of the Responses API repeats the request's fields.
+const EchoedRequestPrefix = "response."
+
 // IsFinalResponseEvent reports whether an event of this type is the last one of a response.
 func IsFinalResponseEvent(eventType string) bool {
 	return eventType == "response.completed" || eventType == "response.incomplete" || eventType == "response.failed"

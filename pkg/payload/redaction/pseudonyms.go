@@ -51,7 +51,7 @@ const (
 	plainField fieldKind = iota
 	// userField is one from which subscribers derive the user.
 	userField
-	// sessionWrapper is a userField whose user stays. A coding agent writes its session into it too.
+	// sessionWrapper is a userField whose user stays, but not its session: see [payload.SessionInUser].
 	sessionWrapper
 	// baggageField has the syntax of the header baggage.
 	baggageField
@@ -97,8 +97,7 @@ func NewPseudonymizer(
 
 func (p *Pseudonymizer) add(field idField, paths ...string) {
 	for _, path := range paths {
-		// A frame of the Responses API repeats the request's fields under "response".
-		for _, path := range []string{path, "response." + path} {
+		for _, path := range []string{path, payload.EchoedRequestPrefix + path} {
 			if _, isTaken := p.fields[path]; isTaken {
 				continue
 			}
@@ -228,10 +227,9 @@ func (p *Pseudonymizer) hasKey(text string) bool {
 }
 
 func (p *Pseudonymizer) replaceField(field idField, value string) string {
-	var session gjson.Result
-	isObject := gjson.Parse(value).IsObject()
-	if isObject && slices.Contains(p.attributes, cloudevent.SessionID) {
-		session = gjson.Get(value, "session_id")
+	session, isObject := payload.SessionInUser(value)
+	if !slices.Contains(p.attributes, cloudevent.SessionID) {
+		session = gjson.Result{}
 	}
 	switch sessionID := p.replace(session.Str); {
 	case field.kind == baggageField:
