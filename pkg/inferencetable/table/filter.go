@@ -24,8 +24,8 @@ type Filter struct {
 	Where map[string][]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
-	// Exclusions each leave out some exchanges. An erasure does not accept them.
-	Exclusions []Exclusion
+	// Exclusions each leave out the exchanges that they select. An erasure does not accept them.
+	Exclusions []Conjunction
 	// Text is a phrase of up to 1000 characters that occurs in any string or body of the exchange. Case, JSON
 	// escapes, and line breaks or punctuation between its words are ignored. A body can be in UTF-8, UTF-16 or Latin-1.
 	Text string
@@ -99,8 +99,8 @@ func (f *Filter) addParameter(name, value string, now time.Time) (err error) {
 	case trimmed == "":
 		err = Invalidf("invalid parameter %.100q: must not be blank", name)
 	case name == WithoutParameter:
-		var exclusion Exclusion
-		exclusion, err = ParseExclusion(value)
+		var exclusion Conjunction
+		exclusion, err = ParseConjunction(value)
 		f.Exclusions = append(f.Exclusions, exclusion)
 	case name == TextParameter:
 		f.Text = trimmed

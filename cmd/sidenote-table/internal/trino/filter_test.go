@@ -15,7 +15,7 @@ import (
 
 // A row without a model does not meet the exclusion, so NULL must not leave it out.
 func TestExclusionKeepsRowsWithNull(t *testing.T) {
-	exclusion, err := table.ParseExclusion("service=gateway,model=llama")
+	exclusion, err := table.ParseConjunction("service=gateway,model=llama")
 	if err != nil {
 		t.Fatal(err)
 	}

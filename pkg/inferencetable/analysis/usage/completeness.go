@@ -204,8 +204,8 @@ type missingRequests struct {
 // addMissingRequests records what the total lacks. No row gets these requests, because their attributes are unknown.
 func (r *Report) addMissingRequests(summaries []completeness.Summary) {
 	for _, s := range summaries {
-		wholeService := table.Exclusion{{Field: "service", Operator: table.Equal, Value: s.Service}}
-		isService := func(exclusion table.Exclusion) bool { return slices.Equal(exclusion, wholeService) }
+		wholeService := table.Conjunction{{Field: "service", Operator: table.Equal, Value: s.Service}}
+		isService := func(exclusion table.Conjunction) bool { return slices.Equal(exclusion, wholeService) }
 		if s.MissingRequests > 0 && !slices.ContainsFunc(r.Filter.Exclusions, isService) {
 			r.missing = append(r.missing, missingRequests{s.Day.Format(time.DateOnly), s.Namespace, s.Service, s.MissingRequests})
 			r.Total.lacksRequests = true

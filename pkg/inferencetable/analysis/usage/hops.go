@@ -40,7 +40,7 @@ type HopChoice struct {
 	// Traffic names the hop, and its requests and tokens.
 	Traffic string
 	// Exclusions leave out the other hops, if they are added to the report's filter.
-	Exclusions []table.Exclusion
+	Exclusions []table.Conjunction
 }
 
 // checkHops runs after the first pass over the table, and decides whether the next one keeps the hops apart.

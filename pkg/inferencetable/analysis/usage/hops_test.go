@@ -44,7 +44,7 @@ func addRequest(rows rowset.Rows, second int, route string) rowset.Rows {
 func without(t *testing.T, texts ...string) (filter table.Filter) {
 	t.Helper()
 	for _, text := range texts {
-		exclusion, err := table.ParseExclusion(text)
+		exclusion, err := table.ParseConjunction(text)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -163,7 +163,7 @@ func (f *Flags) parse(parse func(url.Values, time.Time) (table.Filter, error), a
 		return table.Filter{}, err
 	}
 	for _, text := range f.Without {
-		exclusion, err := table.ParseExclusion(text)
+		exclusion, err := table.ParseConjunction(text)
 		if err != nil {
 			return table.Filter{}, fmt.Errorf("invalid --without: %w", err)
 		}

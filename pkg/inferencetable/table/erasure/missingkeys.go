@@ -171,8 +171,8 @@ func replaceableValues(x *table.Exchange) []string {
 }
 
 // hasPrefix returns conditions that hold if a field continues prefix as a pseudonym does, with characters below ~.
-func hasPrefix(field, prefix string) table.Exclusion {
-	return table.Exclusion{
+func hasPrefix(field, prefix string) table.Conjunction {
+	return table.Conjunction{
 		{Field: field, Operator: table.Greater, Value: prefix}, {Field: field, Operator: table.Less, Value: prefix + "~"},
 	}
 }

@@ -19,7 +19,7 @@ type Choice struct {
 	// Counts reports whether a route belongs to the hop that stays.
 	Counts func(Route) bool
 	// Exclusions leave out the other hops.
-	Exclusions []table.Exclusion
+	Exclusions []table.Conjunction
 }
 
 // Choices returns how to count at the outermost and at the innermost hop. routes is as for [FindMix].
@@ -68,7 +68,7 @@ func newChoice(routes Routes, counted, leftOut routeSet) Choice {
 }
 
 // exclusion leaves out the route, and none of the other origins.
-func (r Route) exclusion(origins []Origin) (exclusion table.Exclusion) {
+func (r Route) exclusion(origins []Origin) (exclusion table.Conjunction) {
 	add := func(field, value string, isAmbiguous bool) {
 		if value != "" {
 			exclusion = append(exclusion, table.Comparison{Field: field, Operator: table.Equal, Value: value})

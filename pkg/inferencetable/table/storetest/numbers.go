@@ -46,7 +46,7 @@ func numberFilters() []table.Filter {
 	}
 	filters := []table.Filter{
 		{Comparisons: comparisons[2:4]},
-		{Exclusions: []table.Exclusion{comparisons[:1]}},
+		{Exclusions: []table.Conjunction{comparisons[:1]}},
 		{Where: map[string][]string{numberAttribute: {"800"}}},
 	}
 	for one := range slices.Chunk(comparisons, 1) {

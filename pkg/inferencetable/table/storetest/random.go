@@ -34,7 +34,7 @@ var (
 		{Where: map[string][]string{"score.": {"1"}}},
 		{Comparisons: []table.Comparison{{Field: "model", Operator: table.Contains, Value: "m"}}},
 		{Text: strings.Repeat("a", 1001)},
-		{Exclusions: []table.Exclusion{{{Field: "status", Operator: table.Equal, Value: "ok"}}}},
+		{Exclusions: []table.Conjunction{{{Field: "status", Operator: table.Equal, Value: "ok"}}}},
 	}
 )
 
@@ -158,7 +158,7 @@ func (s *suite) addNegation(filter *table.Filter, anchor *row) {
 // addExclusion names each field once, because the model does not combine the values of a field.
 func (s *suite) addExclusion(filter *table.Filter, _ *row) {
 	anchor := pick(s.random, s.all...)
-	var exclusion table.Exclusion
+	var exclusion table.Conjunction
 	for _, field := range []string{pick(s.random, orderedFields...), pick(s.random, attributeFields...)} {
 		operator := pick(s.random, table.Equal, table.Equal, table.NotEqual)
 		exclusion = append(exclusion, table.Comparison{Field: field, Operator: operator, Value: s.operand(field, anchor)})

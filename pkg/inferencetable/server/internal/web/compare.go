@@ -67,7 +67,7 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 	if err != nil {
 		return err
 	}
-	isUnsampled := table.Exclusion{{Field: "request_omitted", Operator: table.Equal, Value: table.OmittedSampling}}
+	isUnsampled := table.Conjunction{{Field: "request_omitted", Operator: table.Equal, Value: table.OmittedSampling}}
 	unsampled, err := table.Count(r.Context(), r.querier, r.filter.Matching(isUnsampled))
 	if err != nil {
 		return err

@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// WithoutParameter is the URL parameter of an [Exclusion]. It can be repeated. Its underscore keeps the name "without"
-// free for an attribute.
+// WithoutParameter is the URL parameter of [Filter.Exclusions]. It can be repeated. Its underscore keeps the name
+// "without" free for an attribute.
 const WithoutParameter = "_without"
 
-// Exclusion leaves out the exchanges that meet all its conditions, as in service=gateway,model=llama.
-type Exclusion []Comparison
+// Conjunction selects the exchanges that meet all its conditions, as in service=gateway,model=llama.
+type Conjunction []Comparison
 
-// ParseExclusion parses conditions that are separated by commas. A value can be in double quotes. The error matches
-// [ErrInvalid].
-func ParseExclusion(text string) (Exclusion, error) {
-	var exclusion Exclusion
+// ParseConjunction parses one of [Filter.Exclusions], whose conditions are separated by commas. A value can be in
+// double quotes. The error matches [ErrInvalid].
+func ParseConjunction(text string) (Conjunction, error) {
+	var conditions Conjunction
 	for rest, hasMore := text, true; hasMore; {
 		c := splitComparison(strings.TrimSpace(rest))
 		value := strings.TrimSpace(c.Value)
@@ -41,15 +41,15 @@ func ParseExclusion(text string) (Exclusion, error) {
 			return nil, Invalidf(`cannot leave out %.100q: separate conditions by commas, as in `+
 				`service=gateway,model=llama, and put a value with , or = in double quotes`, text)
 		}
-		exclusion = append(exclusion, c)
+		conditions = append(conditions, c)
 	}
-	return exclusion, exclusion.validate()
+	return conditions, conditions.validate()
 }
 
-// String is the inverse of [ParseExclusion].
-func (e Exclusion) String() string {
-	parts := make([]string, len(e))
-	for i, c := range e {
+// String is the inverse of [ParseConjunction].
+func (conditions Conjunction) String() string {
+	parts := make([]string, len(conditions))
+	for i, c := range conditions {
 		quoted := strconv.Quote(c.Value)
 		if quoted[1:len(quoted)-1] != c.Value || strings.ContainsAny(c.Value, ",= ") {
 			c.Value = quoted
@@ -59,19 +59,19 @@ func (e Exclusion) String() string {
 	return strings.Join(parts, ",")
 }
 
-// Filter returns the filter that selects what a valid exclusion leaves out.
-func (e Exclusion) Filter() (filter Filter) {
-	for _, c := range e {
+// Filter returns the filter that selects the same exchanges as valid conditions.
+func (conditions Conjunction) Filter() (filter Filter) {
+	for _, c := range conditions {
 		_ = filter.addComparison(c, time.Time{}) // It is valid.
 	}
 	return filter
 }
 
-func (e Exclusion) validate() error {
-	if len(e) == 0 {
+func (conditions Conjunction) validate() error {
+	if len(conditions) == 0 {
 		return Invalidf("missing condition in %s", WithoutParameter)
 	}
-	for _, c := range e {
+	for _, c := range conditions {
 		if c.Field == TimeColumn.Name || !isFieldParameter(c.Field) || IsScore(c.Field) || c.Operator.SearchesText() {
 			return Invalidf("cannot leave out requests by %.100q: name a column or an attribute, such as service. "+
 				"Times, scores and texts belong in the filter", c)
@@ -87,14 +87,14 @@ func (e Exclusion) validate() error {
 }
 
 // Excluding returns a copy of the filter with more exclusions.
-func (f Filter) Excluding(exclusions ...Exclusion) Filter {
+func (f Filter) Excluding(exclusions ...Conjunction) Filter {
 	f.Exclusions = slices.Concat(f.Exclusions, exclusions)
 	return f
 }
 
-// Matching returns a copy of the filter that selects only the exchanges which an exclusion would leave out.
-func (f Filter) Matching(exclusion Exclusion) Filter {
-	for _, clause := range exclusion.Filter().Clauses() {
+// Matching returns a copy of the filter that selects only the exchanges which also meet the conditions.
+func (f Filter) Matching(conditions Conjunction) Filter {
+	for _, clause := range conditions.Filter().Clauses() {
 		if clause[0].Operator != Equal {
 			f.Comparisons = slices.Concat(f.Comparisons, clause)
 			continue

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-func TestParseExclusion(t *testing.T) {
+func TestParseConjunction(t *testing.T) {
 	for text, want := range map[string]string{
 		"service=gateway,model=llama":       "service=gateway,model=llama",
 		" service = gateway , status>=5xx ": "service=gateway,status>=5xx",
@@ -27,7 +27,7 @@ func TestParseExclusion(t *testing.T) {
 		"service=gateway model=llama": "", `model="a`: "", `model="a"b`: "", `model=""`: "", "status=ok": "",
 		"time>1h": "", "since=1h": "", "score.good=1": "", "input:refund": "", "team>a": "",
 	} {
-		got, err := table.ParseExclusion(text)
+		got, err := table.ParseConjunction(text)
 		isRight := err == nil && got.String() == want
 		if want == "" {
 			isRight = errors.Is(err, table.ErrInvalid)
@@ -41,7 +41,7 @@ func TestParseExclusion(t *testing.T) {
 // Clients choose the names of models, which a report's links and commands then contain.
 func TestExclusionSurvivesURLAndSearchBox(t *testing.T) {
 	for _, model := range []string{"llama", "a,service=b", `"`, " a ", "a\nb", `a\`, "=", "„a“", "a\u00a0", "'"} {
-		want := table.Exclusion{
+		want := table.Conjunction{
 			{Field: "model", Operator: table.Equal, Value: model}, {Field: "team", Operator: table.NotEqual, Value: model},
 		}
 		typed := table.JoinSearch([]table.Comparison{table.ParameterComparison(table.WithoutParameter, want.String())}, "")
