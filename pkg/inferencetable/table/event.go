@@ -70,7 +70,7 @@ const MaxSearchTextBytes = MaxEventBytes
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
-	// OmittedSize means that a body was too large. Only with this reason may a redelivery of the event include the body.
+	// OmittedSize means that a body was too large.
 	OmittedSize = "size"
 	// OmittedMedia means that the body is stored, but without its long runs of base64 or its log probabilities.
 	OmittedMedia = "media"
