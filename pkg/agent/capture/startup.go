@@ -49,7 +49,7 @@ func (c *Capture) currentSettings() agentconfig.Settings {
 	if c.config.PseudonymKeyFile != "" && (settings.IsUnconfirmed || c.fileState != fileKnown) {
 		names := []string{cloudevent.UserID, cloudevent.SessionID}
 		if c.env.Pod.PseudonymKey != nil {
-			names = append(names, settings.RequestAttributeNames()...)
+			names = append(names, settings.SentAttributeNames()...)
 		}
 		_ = settings.Restrict(agentconfig.PseudonymsFor(names)) // An error only bans bodies.
 	}

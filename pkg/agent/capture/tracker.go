@@ -52,7 +52,7 @@ func (t *settingsTracker) recordApplied(
 	// An attribute without a value is not sent.
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }
 	t.status.Metadata = slices.DeleteFunc(slices.Sorted(maps.Keys(settings.Metadata)), isEmpty)
-	t.status.RequestAttributes = settings.RequestAttributeNames()
+	t.status.RequestAttributes = settings.SentAttributeNames()
 }
 
 func (t *settingsTracker) setInvalid(isInvalid bool) {

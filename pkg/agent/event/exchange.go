@@ -290,9 +290,9 @@ func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
 	// Add the session headers last, so that the configured headers take priority within the size limit.
 	sources := slices.Clip(b.requestAttributes)
 	for _, header := range b.sessionHeaders {
-		hasAttribute := func(source agentconfig.RequestAttribute) bool { return source.Name == header.Attribute }
+		hasAttribute := func(source agentconfig.MappedAttribute) bool { return source.Name == header.Attribute }
 		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(sources, hasAttribute) {
-			sources = append(sources, agentconfig.RequestAttribute{Name: header.Attribute, Header: header.Name})
+			sources = append(sources, agentconfig.MappedAttribute{Name: header.Attribute, Header: header.Name})
 		}
 	}
 

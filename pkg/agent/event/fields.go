@@ -125,7 +125,7 @@ func (b *Builder) observeUnsentBody(exchange *Exchange, kind string, c content, 
 }
 
 // addAttribute skips an empty or denied value, and lists one as omitted if it is unread, invalid or too large.
-func (b *Builder) addAttribute(x *Exchange, source agentconfig.RequestAttribute, value string, isRead bool) {
+func (b *Builder) addAttribute(x *Exchange, source agentconfig.MappedAttribute, value string, isRead bool) {
 	isValid := isRead && metadata.ValidateValue(value) == nil
 	if isValid && (value == "" || b.isDenied(value)) {
 		return
@@ -156,7 +156,7 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.RequestAttribute,
 
 // bytesToLeave returns the part of the size limit that an attribute must leave to others. Without a part for the
 // response, a client could keep its answer from a Trigger by sending long values.
-func (b *Builder) bytesToLeave(source agentconfig.RequestAttribute) (size int) {
+func (b *Builder) bytesToLeave(source agentconfig.MappedAttribute) (size int) {
 	const bytesPerResponseAttribute = 128
 	if slices.Contains(b.settings.ReservedAttributes, source.Name) {
 		return 0

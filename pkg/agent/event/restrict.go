@@ -39,7 +39,7 @@ type Origin struct {
 // newOrigin returns the Origin of the events of settings, without Headers.
 func newOrigin(s *agentconfig.Settings) Origin {
 	names := slices.Sorted(maps.Keys(s.Metadata))
-	for _, attribute := range s.RequestAttributes() {
+	for _, attribute := range s.MappedAttributes() {
 		names = append(names, attribute.Name)
 	}
 	var rules any = s.Redact // Spools store this digest, so rules without exceptions keep their form.

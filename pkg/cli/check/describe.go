@@ -51,7 +51,7 @@ func describeEvents(settings agentconfig.Settings) string {
 
 // describeExpected is describeSettings for the settings that the agent should follow.
 func (m *Model) describeExpected() string {
-	attributes := slices.Concat(slices.Sorted(maps.Keys(m.Settings.Metadata)), m.Settings.RequestAttributeNames())
+	attributes := slices.Concat(slices.Sorted(maps.Keys(m.Settings.Metadata)), m.Settings.SentAttributeNames())
 	return describeSettings(m.Settings.Mode, m.Settings.Payload, attributes)
 }
 

@@ -16,34 +16,34 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// RequestAttribute is an attribute whose value comes from each request, or from its response.
-type RequestAttribute struct {
+// MappedAttribute is an attribute whose value comes from each request, or from its response.
+type MappedAttribute struct {
 	Name string
 	metadata.Source
 }
 
-// RequestAttributes returns Headers, Fields and then Sources as one list, each sorted by name.
-func (s Settings) RequestAttributes() []RequestAttribute {
-	var attributes []RequestAttribute
+// MappedAttributes returns Headers, Fields and then Sources as one list, each sorted by name.
+func (s Settings) MappedAttributes() []MappedAttribute {
+	var attributes []MappedAttribute
 	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
-		attributes = append(attributes, RequestAttribute{Name: name, Header: s.Headers[name]})
+		attributes = append(attributes, MappedAttribute{Name: name, Header: s.Headers[name]})
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
-		attributes = append(attributes, RequestAttribute{Name: name, Field: s.Fields[name]})
+		attributes = append(attributes, MappedAttribute{Name: name, Field: s.Fields[name]})
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Sources)) {
-		attributes = append(attributes, RequestAttribute{Name: name, Source: s.Sources[name]})
+		attributes = append(attributes, MappedAttribute{Name: name, Source: s.Sources[name]})
 	}
 	return attributes
 }
 
-// Source returns the source of the named attribute, if that is one of RequestAttributes.
+// Source returns the source of the named attribute, if that is one of MappedAttributes.
 func (s *Settings) Source(name string) (source metadata.Source, exists bool) {
 	source = cmp.Or(s.Sources[name], metadata.Source{Header: s.Headers[name], Field: s.Fields[name]})
 	return source, source != metadata.Source{}
 }
 
-// AddSource adds one of RequestAttributes. It uses the short forms if it can, because every sidecar knows them.
+// AddSource adds one of MappedAttributes. It uses the short forms if it can, because every sidecar knows them.
 func (s *Settings) AddSource(name string, source metadata.Source) {
 	switch source {
 	case metadata.Source{Header: source.Header}:
@@ -55,7 +55,7 @@ func (s *Settings) AddSource(name string, source metadata.Source) {
 	}
 }
 
-// RemoveSource removes one of RequestAttributes.
+// RemoveSource removes one of MappedAttributes.
 func (s *Settings) RemoveSource(name string) {
 	delete(s.Headers, name)
 	delete(s.Fields, name)
@@ -69,18 +69,18 @@ func put[V any](values *map[string]V, name string, value V) {
 	(*values)[name] = value
 }
 
-// SentAttributes returns the RequestAttributes that events can carry. A field needs bodies, and a client cannot override
+// SentAttributes returns the MappedAttributes that events can carry. A field needs bodies, and a client cannot override
 // Metadata.
-func (s Settings) SentAttributes() []RequestAttribute {
+func (s Settings) SentAttributes() []MappedAttribute {
 	hasBodies := s.Payload == "" || s.Payload == PayloadAll
-	return slices.DeleteFunc(s.RequestAttributes(), func(attribute RequestAttribute) bool {
+	return slices.DeleteFunc(s.MappedAttributes(), func(attribute MappedAttribute) bool {
 		_, isFixed := s.Metadata[attribute.Name]
 		return isFixed || (attribute.Path() != "" && !hasBodies)
 	})
 }
 
-// RequestAttributeNames returns the names of SentAttributes.
-func (s Settings) RequestAttributeNames() (names []string) {
+// SentAttributeNames returns the names of SentAttributes.
+func (s Settings) SentAttributeNames() (names []string) {
 	for _, attribute := range s.SentAttributes() {
 		names = append(names, attribute.Name)
 	}
@@ -118,10 +118,10 @@ func (s Settings) SamplingSources() (sources []metadata.Source, _ error) {
 // sidecar that ignores the source would leave that field in the body, so it must send no bodies.
 const PayloadExtended Payload = "RestrictedExtended"
 
-// extendedSources returns the RequestAttributes that a sidecar of 0.5 must not see. It rejects all settings for a path
+// extendedSources returns the MappedAttributes that a sidecar of 0.5 must not see. It rejects all settings for a path
 // with a newer character, and can send a count of tokens that is no number.
-func (s Settings) extendedSources() []RequestAttribute {
-	return slices.DeleteFunc(s.RequestAttributes(), func(a RequestAttribute) bool {
+func (s Settings) extendedSources() []MappedAttribute {
+	return slices.DeleteFunc(s.MappedAttributes(), func(a MappedAttribute) bool {
 		// That sidecar also rejects all settings if it lacks the attribute of sampling.by.
 		return !strings.ContainsAny(a.Path(), "*/ ") && (!a.CountsTokens() || a.Name == s.Sampling.By)
 	})
@@ -129,7 +129,7 @@ func (s Settings) extendedSources() []RequestAttribute {
 
 // pseudonymizesExtendedField reports whether a sidecar that ignores ExtendedSources cannot apply redact.pseudonyms.
 func (s Settings) pseudonymizesExtendedField() bool {
-	return slices.ContainsFunc(s.extendedSources(), func(a RequestAttribute) bool {
+	return slices.ContainsFunc(s.extendedSources(), func(a MappedAttribute) bool {
 		return a.Path() != "" && slices.Contains(s.Redact.Pseudonymized(), a.Name)
 	})
 }

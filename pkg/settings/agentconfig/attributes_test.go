@@ -44,7 +44,7 @@ func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
 		t.Errorf("got the sampling %+v and the error %v", decoded.Sampling, err)
 	}
 	earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("sources", "x", "samplingBySource", "y").Replace(encoded)))
-	if err != nil || len(earlier.RequestAttributes()) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
+	if err != nil || len(earlier.MappedAttributes()) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
 		t.Errorf("got %+v and the error %v", earlier, err)
 	}
 
@@ -64,13 +64,13 @@ func TestEarlierSidecarsSeeNothingOfExtendedSources(t *testing.T) {
 		}
 		encoded := string(settings.Marshal())
 		decoded, err := agentconfig.ParseSettings([]byte(encoded))
-		isSame := len(settings.RequestAttributes()) == 6 && slices.Equal(decoded.RequestAttributes(), settings.RequestAttributes())
+		isSame := len(settings.MappedAttributes()) == 6 && slices.Equal(decoded.MappedAttributes(), settings.MappedAttributes())
 		if err != nil || !isSame || decoded.Payload != agentconfig.PayloadAll || string(decoded.Marshal()) != encoded {
 			t.Errorf("got %+v and the error %v from %s", decoded, err, encoded)
 		}
 
 		earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("extendedSources", "x", "Extended", "Y").Replace(encoded)))
-		if got := fmt.Sprint(earlier.RequestAttributes()); err != nil || len(earlier.RequestAttributes()) != 2 {
+		if got := fmt.Sprint(earlier.MappedAttributes()); err != nil || len(earlier.MappedAttributes()) != 2 {
 			t.Errorf("got %s and the error %v, want old and older", got, err)
 		}
 		ignored := fmt.Sprint(settings.FieldsNewerThan(2))

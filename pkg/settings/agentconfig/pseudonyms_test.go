@@ -42,7 +42,7 @@ func TestPseudonymizedHeadersAreWithheld(t *testing.T) {
 		if err != nil || len(settings.Headers) != 3 || len(settings.Sources) != 1 || polled.Sampling != settings.Sampling {
 			t.Errorf("by %s: got %+v and %v from %+v", by, polled, err, settings)
 		}
-		for _, want := range settings.RequestAttributes() {
+		for _, want := range settings.MappedAttributes() {
 			if got, _ := polled.Source(want.Name); got != want.Source {
 				t.Errorf("by %s: %s comes from %+v, want %+v", by, want.Name, got, want.Source)
 			}

@@ -44,7 +44,7 @@ type Settings struct {
 	// ExtendedSources has those of Fields and Sources in encoded settings that earlier sidecars must ignore. Only the
 	// control plane sets the field.
 	ExtendedSources map[string]metadata.Source `yaml:"extendedSources,omitempty" url:"no"`
-	// ReservedAttributes names the RequestAttributes for which the others leave metadata.ReservedBytes free. Only
+	// ReservedAttributes names the MappedAttributes for which the others leave metadata.ReservedBytes free. Only
 	// the control plane sets the field.
 	ReservedAttributes []string `yaml:"reservedAttributes,omitempty" url:"no"`
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
@@ -52,7 +52,7 @@ type Settings struct {
 	KServeHeaders []string `yaml:"-"`
 	// LogsAllResponses makes the kserve profile send responses of any status. It is set only from KServe's arguments.
 	LogsAllResponses bool `yaml:"-"`
-	// DeniedValues are regular expressions. An attribute from Metadata or RequestAttributes is dropped if its value
+	// DeniedValues are regular expressions. An attribute from Metadata or MappedAttributes is dropped if its value
 	// matches one of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty" url:"no"`
 	// DeniedHeaders are the session headers of coding agents that must not become attributes.

@@ -32,7 +32,7 @@ func (s Settings) Validate() error {
 	for name, value := range s.Metadata {
 		errs = append(errs, attributes.Add(name, value))
 	}
-	errs = append(errs, s.validateRequestAttributes())
+	errs = append(errs, s.validateMappedAttributes())
 
 	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
 		if err := deadLetterSink.validateURL(); err != nil {
@@ -107,9 +107,9 @@ func (s Settings) ValidateSource(source metadata.Source) error {
 	return source.Validate()
 }
 
-func (s Settings) validateRequestAttributes() error {
+func (s Settings) validateMappedAttributes() error {
 	var errs []error
-	attributes, names := s.RequestAttributes(), make(map[string]bool)
+	attributes, names := s.MappedAttributes(), make(map[string]bool)
 	for _, attribute := range attributes {
 		errs = append(errs, metadata.ValidateName(attribute.Name))
 		if names[attribute.Name] {

@@ -97,8 +97,8 @@ func TestAmendmentsCompeteForNames(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings, problems := resolveAmended(t, test.events, annotations, test.amendments)
-			if diff := cmp.Diff(test.want, settings.Metadata); diff != "" || len(settings.RequestAttributes()) > 0 {
-				t.Errorf("got the request attributes %v, and (-want, +got): %s", settings.RequestAttributes(), diff)
+			if diff := cmp.Diff(test.want, settings.Metadata); diff != "" || len(settings.MappedAttributes()) > 0 {
+				t.Errorf("got the request attributes %v, and (-want, +got): %s", settings.MappedAttributes(), diff)
 			}
 			if !slices.EqualFunc(problems, test.wantProblems, strings.HasPrefix) {
 				t.Errorf("got the problems %q, want %q", problems, test.wantProblems)

@@ -106,7 +106,7 @@ func applyFragment(
 			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
 		}
 	}
-	for _, attribute := range settings.RequestAttributes() {
+	for _, attribute := range settings.MappedAttributes() {
 		source := denied.ScaleTokenCount(attribute.Source)
 		if source != attribute.Source {
 			settings.RemoveSource(attribute.Name)

@@ -136,7 +136,7 @@ func TestSidenoteScheme(t *testing.T) {
 func TestFragmentScalesACountOfTokens(t *testing.T) {
 	config, problems := loggerspec.ParseArguments(
 		kserveArgs("--log-url", "http://sink#sidenote={headers: {a: X-Compute-Tokens}}"))
-	got := config.Settings.RequestAttributes()
+	got := config.Settings.MappedAttributes()
 	if len(problems) > 0 || len(got) != 1 || got[0].Header != "X-Compute-Tokens" || got[0].Scale != 1 {
 		t.Errorf("got %+v and the problems %v", got, problems)
 	}

@@ -145,16 +145,16 @@ func (r *resolver) resolveMetadata() {
 	m := &metadataResolver{resolver: r, attributes: attributes, owners: make(map[string]metadataEntry)}
 	cluster, team := r.metadataTiers()
 	m.addTier(cluster)
-	clusterRequestAttributes := r.settings.RequestAttributes()
-	if len(clusterRequestAttributes) > 0 {
+	clusterMappedAttributes := r.settings.MappedAttributes()
+	if len(clusterMappedAttributes) > 0 {
 		m.reservedBytes = metadata.ReservedBytes
 	}
 	for _, tier := range team {
 		m.addTier(tier)
 	}
 	// Older sidecars report the field as unknown, so set it only if a team's headers or fields compete for the room.
-	if len(r.settings.RequestAttributes()) > len(clusterRequestAttributes) {
-		for _, attribute := range clusterRequestAttributes {
+	if len(r.settings.MappedAttributes()) > len(clusterMappedAttributes) {
+		for _, attribute := range clusterMappedAttributes {
 			r.settings.ReservedAttributes = append(r.settings.ReservedAttributes, attribute.Name)
 		}
 	}
@@ -163,7 +163,7 @@ func (r *resolver) resolveMetadata() {
 	}
 
 	// Drop the placeholders of the attributes that the agent reads from each request.
-	for _, attribute := range r.settings.RequestAttributes() {
+	for _, attribute := range r.settings.MappedAttributes() {
 		delete(attributes, attribute.Name)
 	}
 	r.settings.Metadata = attributes
