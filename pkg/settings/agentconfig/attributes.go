@@ -11,7 +11,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -112,47 +111,4 @@ func (s Settings) SamplingSources() (sources []metadata.Source, _ error) {
 			"map a header to it, or use sessionid, threadid, requestid, clientrequestid or traceparent")
 	}
 	return sources, nil
-}
-
-// PayloadExtended stands for PayloadRestricted in encoded settings if a field of ExtendedSources gets a pseudonym. A
-// sidecar that ignores the source would leave that field in the body, so it must send no bodies.
-const PayloadExtended Payload = "RestrictedExtended"
-
-// extendedSources returns the MappedAttributes that a sidecar of 0.5 must not see. It rejects all settings for a path
-// with a newer character, and can send a count of tokens that is no number.
-func (s Settings) extendedSources() []MappedAttribute {
-	return slices.DeleteFunc(s.MappedAttributes(), func(a MappedAttribute) bool {
-		// That sidecar also rejects all settings if it lacks the attribute of sampling.by.
-		return !strings.ContainsAny(a.Path(), "*/ ") && (!a.CountsTokens() || a.Name == s.Sampling.By)
-	})
-}
-
-// pseudonymizesExtendedField reports whether a sidecar that ignores ExtendedSources cannot apply redact.pseudonyms.
-func (s Settings) pseudonymizesExtendedField() bool {
-	return slices.ContainsFunc(s.extendedSources(), func(a MappedAttribute) bool {
-		return a.Path() != "" && slices.Contains(s.Redact.Pseudonymized(), a.Name)
-	})
-}
-
-// encodeExtendedSources moves the sources to ExtendedSources that belong there.
-func (s *Settings) encodeExtendedSources() {
-	if s.Payload == PayloadRestricted && s.pseudonymizesExtendedField() {
-		s.Payload = PayloadExtended
-	}
-	s.Headers, s.Fields, s.Sources = maps.Clone(s.Headers), maps.Clone(s.Fields), maps.Clone(s.Sources)
-	for _, attribute := range s.extendedSources() {
-		s.RemoveSource(attribute.Name)
-		put(&s.ExtendedSources, attribute.Name, attribute.Source)
-	}
-}
-
-// decodeExtendedSources is the inverse of encodeExtendedSources.
-func (s *Settings) decodeExtendedSources() {
-	if s.Payload == PayloadExtended {
-		s.Payload = PayloadRestricted
-	}
-	for name, source := range s.ExtendedSources {
-		s.AddSource(name, source)
-	}
-	s.ExtendedSources = nil
 }

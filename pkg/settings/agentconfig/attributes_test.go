@@ -64,7 +64,8 @@ func TestEarlierSidecarsSeeNothingOfExtendedSources(t *testing.T) {
 		}
 		encoded := string(settings.Marshal())
 		decoded, err := agentconfig.ParseSettings([]byte(encoded))
-		isSame := len(settings.MappedAttributes()) == 6 && slices.Equal(decoded.MappedAttributes(), settings.MappedAttributes())
+		isSame := len(settings.MappedAttributes()) == 6 &&
+			slices.Equal(decoded.MappedAttributes(), settings.MappedAttributes())
 		if err != nil || !isSame || decoded.Payload != agentconfig.PayloadAll || string(decoded.Marshal()) != encoded {
 			t.Errorf("got %+v and the error %v from %s", decoded, err, encoded)
 		}

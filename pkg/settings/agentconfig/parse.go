@@ -7,7 +7,6 @@ package agentconfig
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -57,8 +56,7 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	fields := fieldDecoder{unknownFields: slices.Clone(s.UnknownFields)}
 	err := fields.decode(&document, reflect.ValueOf(&settings).Elem(), nil)
 	settings.UnknownFields = fields.unknownFields
-	settings.decodeExtendedSources()
-	settings.Sampling.By, settings.SamplingBySource = cmp.Or(settings.SamplingBySource, settings.Sampling.By), ""
+	settings.decodeMovedFields()
 	switch {
 	case fields.hasUnknownRule && settings.allowsBodies():
 		settings.Payload = PayloadRestricted

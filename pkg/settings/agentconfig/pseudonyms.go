@@ -7,7 +7,6 @@ package agentconfig
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -69,16 +68,4 @@ func validatePseudonyms(names []string) error {
 		}
 	}
 	return nil
-}
-
-// withholdHeaders moves the attributes that the rule names from Headers to Sources. A sidecar that does not know the
-// rule omits bodies, but would still send Headers, whereas it ignores Sources.
-func (s *Settings) withholdHeaders() {
-	s.Headers, s.Sources = maps.Clone(s.Headers), maps.Clone(s.Sources)
-	for _, name := range s.Redact.Pseudonymized() {
-		if header, exists := s.Headers[name]; exists {
-			put(&s.Sources, name, metadata.Source{Header: header})
-			delete(s.Headers, name)
-		}
-	}
 }

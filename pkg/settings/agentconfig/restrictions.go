@@ -122,14 +122,6 @@ func (s *Settings) Restrict(added Restrictions) (err error) {
 	return err
 }
 
-// setRedact stores rules in the form that older sidecars can read: see Settings.RedactSources.
-func (s *Settings) setRedact(sources RedactSources) {
-	s.Redact, s.RedactSources = sources.withoutExceptions(), nil
-	if sources.HasExceptions() {
-		s.RedactSources = sources
-	}
-}
-
 func all[T any](items []T, isMet func(T) bool) bool {
 	return !slices.ContainsFunc(items, func(item T) bool { return !isMet(item) })
 }

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -41,8 +39,7 @@ type Settings struct {
 	Fields map[string]string `yaml:"fields,omitempty" url:"yes"`
 	// Sources maps the name of an extension attribute to any source. Headers and Fields are short forms of it.
 	Sources map[string]metadata.Source `yaml:"sources,omitempty" url:"yes"`
-	// ExtendedSources has those of Fields and Sources in encoded settings that earlier sidecars must ignore. Only the
-	// control plane sets the field.
+	// ExtendedSources has those of Fields and Sources in encoded settings that earlier sidecars must ignore.
 	ExtendedSources map[string]metadata.Source `yaml:"extendedSources,omitempty" url:"no"`
 	// ReservedAttributes names the MappedAttributes for which the others leave metadata.ReservedBytes free. Only
 	// the control plane sets the field.
@@ -89,9 +86,7 @@ type Settings struct {
 	MoreOptOutHeaders []string `yaml:"moreOptOutHeaders,omitempty" url:"no"`
 	// Redact lists what is replaced in bodies, and in the attributes that come from them. It has the rules of all sources.
 	Redact Redact `yaml:"redact,omitempty" url:"yes"`
-	// RedactSources repeats those rules by their source, if any source has exceptions. Encoded settings have no
-	// Redact.Keep, because a sidecar of 15bcf525 would omit all bodies for that unknown field, whereas it ignores this
-	// one. Use Restrictions to read both.
+	// RedactSources repeats those rules by their source, if any source has exceptions. Restrictions reads both.
 	RedactSources RedactSources `yaml:"redactSources,omitempty" url:"no"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
@@ -100,8 +95,7 @@ type Settings struct {
 	AllowsLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
-	// SamplingBySource stands for Sampling.By in encoded settings if that names one of Sources. A sidecar that does not
-	// know those would reject all settings for such a name. Only the control plane sets the field.
+	// SamplingBySource stands for Sampling.By in encoded settings if that names one of Sources.
 	SamplingBySource string `yaml:"samplingBySource,omitempty" url:"no"`
 	// UsageEvents adds a usage event for each exchange, whatever Mode and Sampling select.
 	UsageEvents bool `yaml:"usageEvents,omitempty" url:"yes"`
@@ -229,26 +223,6 @@ func (s Settings) OptOutHeaders() []string {
 
 func (s Settings) allowsBodies() bool {
 	return s.Payload == "" || s.Payload == PayloadAll || s.Payload == PayloadRestricted
-}
-
-// hasRestrictedBodies reports whether bodies are sent under rules, or with several opt-out headers.
-func (s Settings) hasRestrictedBodies() bool {
-	return s.allowsBodies() && (!s.Redact.IsZero() || len(s.MoreOptOutHeaders) > 0)
-}
-
-// Marshal encodes the settings as YAML.
-func (s Settings) Marshal() []byte {
-	s.setRedact(s.Restrictions().Redact)
-	if s.hasRestrictedBodies() {
-		s.Payload = PayloadRestricted
-	}
-	s.withholdHeaders()
-	s.encodeExtendedSources()
-	if _, isSource := s.Sources[s.Sampling.By]; isSource {
-		s.Sampling.By, s.SamplingBySource = "", s.Sampling.By
-	}
-	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.
-	return settingsYAML
 }
 
 // LargestBody returns the size of the largest body that an event may have.
