@@ -17,9 +17,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
-	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"slices"
 	"strconv"
 	"syscall"
@@ -30,29 +28,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/tuning"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	buildversion "github.com/sidenote-dev/sidenote/pkg/version"
 )
 
-const (
-	// gcPercent lets the heap grow by half between collections, instead of doubling (see "make bench SUITE=pod").
-	gcPercent = 50
-	// Above busyCores, a small heap may grow by busyGrowthBytes instead. Each collection scans the stacks of all
-	// connections, and shrinks them only for the next request to grow them again.
-	busyCores, busyGrowthBytes = busyShare, 32 << 20
-	// ballastBytes keeps a small heap from being collected more often than with the default of 100.
-	ballastBytes = 4 << 20
-
-	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
-	fallbackMaxOpenFiles = 1024
-)
+// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
+const fallbackMaxOpenFiles = 1024
 
 // version is set with -ldflags in release builds.
 var version string
-
-// ballast is never accessed, so it uses no physical memory.
-var ballast []byte //nolint:unused // Only the garbage collector sees it.
 
 func main() {
 	if slices.Equal(os.Args[1:], []string{"--version"}) {
@@ -76,8 +62,10 @@ func main() {
 	if err != nil {
 		configErrs = append(configErrs, fmt.Errorf("set SIDENOTE_CPU_REQUEST to a whole number of cores: %w", err))
 	}
-	adjustProcs := followLoad(min(int(requestedCores), runtime.NumCPU()), measureLoad)
-	tuneRuntime(config)
+	adjustProcs := tuning.Start(int(requestedCores), tuning.MeasureLoad)
+	if config.NextHop == nil { // KServe's batcher would inherit the slack, and send its batches late.
+		raiseTimerSlack()
+	}
 
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
 	log.SetOutput(io.Discard)
@@ -125,32 +113,6 @@ func exitOnError(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
-	}
-}
-
-// tuneRuntime sets GOGC, unless the user has, and the timer slack for a small sidecar container.
-func tuneRuntime(config agentconfig.Config) {
-	if os.Getenv("GOGC") == "" {
-		paceCollector(0)
-		ballast = make([]byte, ballastBytes)
-	}
-	// KServe's batcher would inherit the slack, and send its batches late.
-	if config.NextHop == nil {
-		raiseTimerSlack()
-	}
-}
-
-// paceCollector trades memory for CPU time while the process is busy, unless the user has set GOGC. The runtime still
-// collects in time for its memory limit.
-func paceCollector(usedCores float64) {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	percent := uint64(gcPercent)
-	if usedCores > busyCores {
-		metrics.Read(samples)
-		percent = max(percent, 100*busyGrowthBytes/max(samples[0].Value.Uint64(), 2*ballastBytes))
-	}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(int(percent))
 	}
 }
 

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package main
+package tuning
 
 import (
 	"math/rand/v2"
@@ -60,7 +60,7 @@ func TestProcsSettle(t *testing.T) {
 	}
 }
 
-// followScript starts followLoad. step makes it measure a load, and returns GOMAXPROCS once it has reacted.
+// followScript calls Start. step makes it measure a load, and returns GOMAXPROCS once it has reacted.
 func followScript(t *testing.T, requestedCores int) (step func(usedCores float64) int, onSettings func(bool)) {
 	t.Helper()
 	t.Setenv("GOMAXPROCS", "") // This also hides the machine's CPU limit.
@@ -71,7 +71,7 @@ func followScript(t *testing.T, requestedCores int) (step func(usedCores float64
 		runtime.GOMAXPROCS(procs)
 		debug.SetGCPercent(percent)
 	})
-	onSettings = followLoad(requestedCores, func() float64 {
+	onSettings = Start(requestedCores, func() float64 {
 		isMeasuring <- struct{}{}
 		usedCores, ok := <-loads
 		if !ok {
