@@ -25,7 +25,7 @@ const (
 
 	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 512Mi.
 	defaultRuntimeLimit = "384MiB"
-	// smallRuntimeLimit is the GOMEMLIMIT for 128Mi, which was the default up to commit ff41953f.
+	// smallRuntimeLimit is the GOMEMLIMIT for 128Mi, which was the default before 0.1.
 	smallRuntimeLimit = "96MiB"
 
 	// oneThread is what a sidecar uses while it suffices. Every proxy is held to it, because threads trade
