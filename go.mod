@@ -31,7 +31,7 @@ require (
 	github.com/moby/spdystream v0.5.1
 	github.com/oklog/run v1.2.0
 	github.com/orisano/gosax v1.1.4
-	github.com/parquet-go/parquet-go v0.34.2
+	github.com/parquet-go/parquet-go v0.34.3
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.75.0
@@ -74,7 +74,7 @@ require (
 	k8s.io/apiextensions-apiserver v0.35.7
 	k8s.io/apimachinery v0.35.7
 	k8s.io/client-go v0.35.7
-	// The modules of Knative are those of 1.23, the release that we test with. Serving 0.50.2 and 0.51.0
+	// The modules of Knative are those of 1.23, the release that we test with. Later releases of Serving
 	// require commits of knative.dev/pkg that we cannot download, and a replace directive would break go install.
 	knative.dev/eventing v0.50.1
 	knative.dev/networking v0.0.0-20260727162500-c7a7b772cac9
