@@ -9,6 +9,7 @@ toolchain go1.27.5
 tool (
 	github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod
 	github.com/google/go-containerregistry/cmd/crane
+	// 0.19.2 requires an untagged commit of go-containerregistry that we cannot download.
 	github.com/google/ko
 	github.com/sigstore/cosign/v3/cmd/cosign
 	helm.sh/helm/v4/cmd/helm
