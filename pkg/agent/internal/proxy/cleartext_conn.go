@@ -26,13 +26,14 @@ func (c *cleartextConn) readArrived(body io.Reader, buffer []byte) []byte {
 	return buffer[:n]
 }
 
-func (c *cleartextConn) Read(p []byte) (n int, _ error) {
+func (c *cleartextConn) Read(p []byte) (int, error) {
 	// At the end of a body, net/http starts to read a single byte to notice if the client leaves. That read must wait,
 	// and can begin before readArrived has returned.
 	if len(p) <= 1 || !c.mustNotWait.Load() {
 		return c.TCPConn.Read(p)
 	}
 	// The next ordinary read finds a connection that has ended.
+	var n int // As a named result, it would be allocated for every read.
 	if socket := rawConn(c.TCPConn); socket != nil {
 		_ = socket.Control(func(fd uintptr) { n, _ = rawReceive(fd, p) })
 	}
