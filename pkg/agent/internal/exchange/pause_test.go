@@ -118,6 +118,9 @@ type call struct {
 	isCompressed, breaksOff                      bool
 }
 
+// promptInterval is a time between calls at which their events are still built at once.
+const promptInterval = 5 * time.Millisecond
+
 func (p *newPod) play(id int, c call) {
 	encode := func(body string, header http.Header) io.Reader {
 		if !c.isCompressed {
@@ -285,6 +288,7 @@ func TestPauseEndsBeforeAnExchangeIsShed(t *testing.T) {
 			p := newPausedPod(t, 1<<20, arguments, arguments)
 			defer p.stop()
 			for id := range 500 {
+				time.Sleep(promptInterval)
 				p.play(id, chatCall(20<<10, 1))
 			}
 			if got := p.Unbuilt(); p.lost > 0 || got.Events > 0 || got.Cause == event.BacklogSettings {

@@ -183,6 +183,7 @@ func TestShedWeightStaysInItsGroup(t *testing.T) {
 				id++
 				c := chatCall(1, 1)
 				c.tenant, p.spoolBacklog = tenant, backlog
+				time.Sleep(promptInterval)
 				p.play(id, c)
 				request := p.events[fmt.Sprint(id, " request")]
 				return request["sampledrate"] + "/" + request["shedevents"]

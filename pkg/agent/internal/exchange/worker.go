@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -25,6 +26,13 @@ const maxQueuedJobs = 1 << 16
 
 // parallelDelay is how long a job must have waited before events are built in parallel, which costs more CPU time.
 const parallelDelay = 10 * time.Millisecond
+
+// Above promptJobsPerSecond, Run waits for collectDelay whenever it has emptied the queue. Events that are built and
+// sent together share their wakeups and find the CPU's caches warm. At a lower rate, few would join a waiting one.
+const (
+	promptJobsPerSecond, promptJobsBurst = 500, 50
+	collectDelay                         = 2 * time.Millisecond
+)
 
 // eventJob is a finished request or response that is waiting to be turned into an event.
 type eventJob struct {
@@ -75,10 +83,17 @@ func (r *Recorder) Run(ctx context.Context) {
 		earlyJobs[i] = nil
 		processQueued(job)
 	}
+	promptJobs := rate.NewLimiter(promptJobsPerSecond, promptJobsBurst)
 	for {
 		select {
 		case job := <-r.jobs:
 			processQueued(r.takeBatch(job)...)
+			if !promptJobs.Allow() && len(r.jobs) == 0 {
+				select {
+				case <-time.After(collectDelay):
+				case <-ctx.Done():
+				}
+			}
 		case <-ctx.Done():
 			for len(r.jobs) > 0 {
 				processQueued(r.takeBatch(<-r.jobs)...)

@@ -88,6 +88,33 @@ func TestThreadsChangeNoEvent(t *testing.T) {
 	}
 }
 
+func TestEventsAreCollectedOnlyAtAHighRate(t *testing.T) {
+	// Each call has two events.
+	for interval, wantsBatches := range map[time.Duration]bool{promptInterval: false, 300 * time.Microsecond: true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newIdlePod(t, 1<<26, "mode: all")
+			p.start()
+			defer p.stop()
+
+			var mostWaiting int
+			for id := range 200 {
+				p.play(id, chatCall(1, 1))
+				mostWaiting = max(mostWaiting, p.Unbuilt().Events)
+				time.Sleep(interval)
+			}
+			if most := 2 * int(2*time.Millisecond/interval+1); (mostWaiting > 0) != wantsBatches || mostWaiting > most {
+				t.Errorf("a call every %v: got up to %d waiting events, want batches: %t, and no more than %d",
+					interval, mostWaiting, wantsBatches, most)
+			}
+			time.Sleep(2 * time.Millisecond)
+			synctest.Wait()
+			if len(p.events) != 400 {
+				t.Errorf("a call every %v: got %d events 2 ms after the last, want 400", interval, len(p.events))
+			}
+		})
+	}
+}
+
 func TestBuildersOfABacklog(t *testing.T) {
 	for name, test := range map[string]struct {
 		procs, requestBytes int
