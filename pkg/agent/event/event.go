@@ -29,6 +29,27 @@ type Attribute struct {
 	Value string
 }
 
+// Kind has the properties that decide how the sidecar treats an event once it is built.
+type Kind struct {
+	Sequence    string // The attribute that numbers the events. Each attribute has its own series.
+	HasBody     bool   // The data is a request or a response, which can be shortened or omitted.
+	IsSummary   bool   // The data is built from the attributes.
+	IsStatus    bool   // The event is about the sidecar, so no restriction applies, and it is no backlog.
+	IsBilled    bool   // The event is not shed, and is the last to give up its room.
+	ShowsHealth bool   // Its acceptance ends an outage. A Broker accepts other kinds if no Trigger matches them.
+}
+
+// KindOf returns the properties of a type of event.
+func KindOf(eventType string) Kind {
+	switch eventType {
+	case cloudevent.TypeUsage:
+		return Kind{Sequence: cloudevent.UsageSequence, IsSummary: true, IsBilled: true}
+	case cloudevent.TypeReport:
+		return Kind{Sequence: cloudevent.AgentSequence, IsStatus: true}
+	}
+	return Kind{Sequence: cloudevent.AgentSequence, HasBody: true, ShowsHealth: true}
+}
+
 const (
 	// HopsHeader is the HTTP header for cloudevent.AgentHops. It is sent in both content modes.
 	HopsHeader = "Ce-Agenthops"
@@ -123,16 +144,11 @@ func Attributes(e *Event) iter.Seq2[string, string] {
 	}
 }
 
-// SetSequence sets agentsequence, or the sidenotesequence of a usage event. It pads the number with zeros, so that
-// string order equals numeric order.
+// SetSequence sets the attribute Kind.Sequence. It pads the number with zeros, so that strings sort like numbers.
 func SetSequence(e *Event, sequence uint64) {
-	name := cloudevent.AgentSequence
-	if IsUsage(e) {
-		name = cloudevent.UsageSequence
-	}
 	digits := strconv.FormatUint(sequence, 10)
 	padding := sequencePadding[min(len(digits), len(sequencePadding)):]
-	e.SetExtension(name, padding+digits)
+	e.SetExtension(KindOf(e.Type()).Sequence, padding+digits)
 }
 
 // Position returns the agentinstance and agentsequence extensions. Both are empty in KServe's format.

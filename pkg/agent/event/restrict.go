@@ -81,7 +81,7 @@ func (x *Exchange) Origin() Origin {
 
 // Permits reports whether an event is known to comply with b's settings. Any other must pass Restrict.
 func (b *Builder) Permits(e *Event, origin Origin) bool {
-	return origin.Restrictions == b.origin.Restrictions || IsReport(e)
+	return origin.Restrictions == b.origin.Restrictions || KindOf(e.Type()).IsStatus
 }
 
 // Restricted is the result of [Builder.Restrict].
@@ -101,8 +101,8 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	result := Restricted{Origin: b.origin}
 	result.Origin.Headers, result.Origin.Originals = origin.Headers, origin.Originals
 
-	isUsage := IsUsage(e)
-	if isUsage {
+	kind := KindOf(e.Type())
+	if kind.IsSummary {
 		e = &Event{Context: e.Context} // Its data is built again, from the attributes that remain.
 	}
 
@@ -125,7 +125,7 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 			result.Omitted = OmittedRedaction
 		}
 	}
-	if isUsage {
+	if kind.IsSummary {
 		e.DataEncoded = b.usageData(e)
 	}
 	result.Event = e
@@ -153,7 +153,7 @@ func (b *Builder) findBan(e *Event, origin Origin) string {
 	isPathUnknown := (err != nil || path == "") && len(b.settings.Paths) > 0
 
 	switch {
-	case b.settings.Mode == excludedMode && !IsUsage(e), !isSelected, isPathUnknown:
+	case b.settings.Mode == excludedMode && KindOf(e.Type()).HasBody, !isSelected, isPathUnknown:
 		return OmittedPolicy
 	case slices.ContainsFunc(b.settings.OptOutHeaders(), origin.hasHeader):
 		return OmittedPolicy

@@ -21,10 +21,9 @@ func (b *Builder) IsLarge(e *Event) bool {
 	return b.settings.AllowsLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
 
-// CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body, and for
-// a usage event or a report, whose data is no body.
+// CanShorten reports whether the data of e is a body, outside the kserve profile, whose subscribers expect it whole.
 func CanShorten(e *Event) bool {
-	return !hasKServeProfile(e) && !IsUsage(e) && !IsReport(e)
+	return KindOf(e.Type()).HasBody && !hasKServeProfile(e)
 }
 
 // OmittedReason returns the attribute omitted, or an empty string.

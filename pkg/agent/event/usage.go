@@ -65,11 +65,6 @@ func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *conten
 	call.ReadResponse(body)
 }
 
-// IsUsage reports whether an event was built by [Builder.Usage].
-func IsUsage(e *Event) bool {
-	return e.Type() == cloudevent.TypeUsage
-}
-
 // ReadForUsage takes the place of Request or Response for a body that has no event of its own. response is nil for a
 // request.
 func (b *Builder) ReadForUsage(exchange *Exchange, body *Body, response *Response) {

@@ -8,7 +8,7 @@ package delivery
 import (
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
 // room is where an event takes space: the spool if it was loaded from there, and otherwise the buffer.
@@ -83,7 +83,7 @@ func (s *scheduler) remediesFor(now time.Time, c eventClass) (allowed [remedyCou
 	isFailing := isEvictable || c.mayHaveReached
 	if (isFailing || s.sinkQueue.isDown()) && s.mayTryDeadLetterSink(now, c.lane) &&
 		now.Sub(c.failoverAt) >= 2*failoverInterval {
-		allowed[failOver], allowed[failOverUsage] = c.lane != cloudevent.TypeUsage, c.lane == cloudevent.TypeUsage
+		allowed[failOver], allowed[failOverUsage] = !event.KindOf(c.lane).IsBilled, event.KindOf(c.lane).IsBilled
 	}
 	allowed[shortenLargeBody] = c.room == roomBuffer && c.isLarge
 	allowed[dropFailingBody] = isFailing && c.canDropBody && mayLoseData
@@ -112,7 +112,7 @@ func (s *scheduler) measure(now time.Time, r room) occupancy {
 			return [remedyCount]bool{}
 		case c.canDropBody:
 			o.bodies += share
-		case c.lane == cloudevent.TypeUsage:
+		case event.KindOf(c.lane).IsBilled:
 			o.waitingUsage += share
 		}
 		for remedy, isAllowed := range allowed {

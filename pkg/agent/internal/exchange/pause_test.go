@@ -52,7 +52,7 @@ func (p *newPod) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Res
 	defer reservation.Release()
 	attributes := maps.Collect(event.Attributes(e))
 	attributes["data"] = fmt.Sprint(len(e.Data()))
-	if event.IsUsage(e) {
+	if event.KindOf(e.Type()).IsBilled {
 		attributes["data"] = string(e.Data())
 	}
 	p.mu.Lock()
