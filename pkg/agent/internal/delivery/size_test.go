@@ -30,7 +30,7 @@ func TestLargeDeadLetterIsWholeUnlessItsSizeIsRefused(t *testing.T) {
 		e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
 		s.finishAttempt(now, s.startAttempt(now), sendResult{status: status})
 		if e.state != want || (e.size.reduceTo == formWhole) != (want == stateDeadLetter) {
-			t.Errorf("status %d: got the state %d and the form %d", status, e.state, e.size.reduceTo)
+			t.Errorf("status %d: got the state %q and the form %q, want the state %q", status, e.state, e.size.reduceTo, want)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestRefusedLargeBodyStaysUntilItsFinalAttempt(t *testing.T) {
 	e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
 	s.finishAttempt(now, s.startAttempt(now), refusal)
 	if e.state != stateRefused || e.size.reduceTo != formWhole {
-		t.Fatalf("got the state %d and the form %d, want the event to wait whole", e.state, e.size.reduceTo)
+		t.Fatalf("got the state %q and the form %q, want the event to wait whole", e.state, e.size.reduceTo)
 	}
 
 	now = now.Add(tickInterval)
@@ -55,7 +55,7 @@ func TestRefusedLargeBodyStaysUntilItsFinalAttempt(t *testing.T) {
 			s.applyReduction(now, e, e.render(e.size.reduceTo))
 		}
 		if s.finishAttempt(now, e, refusal); e.state != want {
-			t.Fatalf("got the state %d, want %d", e.state, want)
+			t.Fatalf("got the state %q, want %q", e.state, want)
 		}
 	}
 	if stats := s.snapshot(now); e.dataBytes() > 0 || stats.Pending+stats.PendingExcluded > 0 {
@@ -74,7 +74,7 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 	for s.startAttempt(now) == e && e.size.reduceTo != formWhole && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
 	}
 	if !s.isInFlight(e) || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
-		t.Errorf("got the state %d and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
+		t.Errorf("got the state %q and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
 	}
 }
 
