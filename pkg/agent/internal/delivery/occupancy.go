@@ -109,7 +109,9 @@ func (s *scheduler) measure(now time.Time, r room) occupancy {
 		switch {
 		case c.goesToDeadLetterSink && s.mayTryDeadLetterSink(now, c.lane):
 			o.leaving += share
-			return [remedyCount]bool{}
+			if s.deadLetterQueue.lane(c.lane).hangingCount > 0 {
+				o.stalled += share
+			}
 		case c.canDropBody:
 			o.bodies += share
 		case event.KindOf(c.lane).IsBilled:
