@@ -42,13 +42,14 @@ func (s *scheduler) planFor(now time.Time, r room) plan {
 // returns those. The caller must pass each to finishReduction, and repeat this until there is none.
 func (s *scheduler) makeRoom(now time.Time) (toReduce []*entry) {
 	s.evictRefused()
-	for _, r := range [...]room{roomBuffer, roomSpool} {
-		for hasProgress := true; hasProgress && len(toReduce) == 0; {
-			p := s.planFor(now, r)
-			if r == roomSpool {
-				s.spoolPlan = p
-			}
-			toReduce, hasProgress = s.carryOut(now, r, p)
+	hasProgress := true
+	for hasProgress && len(toReduce) == 0 {
+		toReduce, hasProgress = s.carryOut(now, roomBuffer, s.planFor(now, roomBuffer))
+	}
+	if len(toReduce) == 0 && s.settledSpoolSteps == s.spoolSteps {
+		s.spoolPlan = s.planFor(now, roomSpool)
+		if toReduce, hasProgress = s.carryOut(now, roomSpool, s.spoolPlan); hasProgress {
+			s.spoolSteps++
 		}
 	}
 	return toReduce

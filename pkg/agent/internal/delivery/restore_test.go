@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
@@ -85,5 +86,51 @@ func TestFailingEventsDoNotBlockTheSpool(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A loaded event keeps failing, and the spool has no room to take it back.
+func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
+	for _, isMemoryLow := range []bool{false, true} {
+		s, now := newDefaultScheduler(), simulationStart
+		size := int(s.limiter.Limit() / laneReadAheadDivisor)
+		failing := &entry{event: newWorldEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
+		failing.reservation, failing.retries.hasFailed = s.limiter.Reserve(int64(size)), true
+		for range 2 {
+			s.shelve(failing.shelfKey(), storedSegment{Segment: new(spool.Segment)})
+		}
+		choice, _ := s.chooseSegment(now)
+		s.unshelve(choice)
+		s.restore(now, failing, choice)
+		s.updateSpoolStats(spool.Stats{Unread: 1})
+
+		now = now.Add(spillAge)
+		s.finishAttempt(now, s.startAttempt(now), failIf(true))
+		s.startSpill(now, spillLimits{isMemoryLow: isMemoryLow})
+		if _, isLoaded := s.chooseSegment(now); isLoaded == isMemoryLow {
+			t.Errorf("with low memory: %t, the next segment is loaded: %t", isMemoryLow, isLoaded)
+		}
+	}
+}
+
+// Failing events fill the spool. The one that has lost its body still has its large segment, until it is written again.
+func TestSpoolShowsOneStepBeforeTheNext(t *testing.T) {
+	const size = 400_000
+	s, now := newDefaultScheduler(), simulationStart
+	s.stats.SpoolLimit = 2 << 20
+	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
+	e := &entry{event: newWorldEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
+	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
+	s.shelve(e.shelfKey(), storedSegment{Segment: new(spool.Segment)})
+	s.shelves[0].diskBytes = s.stats.SpoolLimit * 45 / 100
+	s.restore(now, e, s.shelves[0].oldest())
+
+	for range 3 {
+		for _, e := range s.makeRoom(now) {
+			s.finishReduction(e, e.reduceForRoom(s.builder))
+		}
+	}
+	if e.dataBytes() > 0 || e.state != statePending {
+		t.Errorf("got the state %q and %d bytes, want the event to wait without its body", e.state, e.dataBytes())
 	}
 }
