@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -112,6 +113,59 @@ func TestLargeBodyThatKeepsGettingServerErrors(t *testing.T) {
 		}
 		if s.sinkQueue.size.refusedBytes != 0 {
 			t.Errorf("%s: the sidecar has learned a limit", name)
+		}
+	}
+}
+
+// A small event has failed in an outage. It shows that the size is not to blame only while it can still be retried.
+func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
+	failOver := func(s *scheduler, e *entry) { s.markDelivered(e.failedAt, s.beginFailover(e.failedAt, e)) }
+	for name, test := range map[string]struct {
+		leave func(*scheduler, *entry)
+		want  form
+	}{
+		"it waits":           {(*scheduler).putBack, formWhole},
+		"it is lost":         {func(s *scheduler, e *entry) { s.markLost(e, event.LostRetries) }, formShortened},
+		"it has failed over": {failOver, formShortened},
+	} {
+		s, now := newDefaultScheduler(), simulationStart
+		unavailable := sendResult{status: http.StatusServiceUnavailable}
+		small := addEvent(s, now, cloudevent.TypeRequest, 1)
+		s.finishAttempt(now, s.startAttempt(now), unavailable)
+		test.leave(s, popFront(&small.attempt.lane.retryEntries))
+
+		large := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
+		addEvent(s, now, cloudevent.TypeReport, 1)
+		for ; now.Sub(simulationStart) < time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
+			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
+				result := unavailable
+				if e.kind().IsStatus {
+					result.status = http.StatusAccepted
+				}
+				if s.finishAttempt(now.Add(time.Millisecond), e, result); large.size.reduceTo != formWhole {
+					break
+				}
+			}
+		}
+		if large.size.reduceTo != test.want {
+			t.Errorf("%s: the large event is %s, want it %s", name, large.size.reduceTo, test.want)
+		}
+	}
+}
+
+// The 20 s of server errors begin with the first one, however old the event is and however often it is spooled.
+func TestSpoolKeepsTheTimeOfTheFirstServerError(t *testing.T) {
+	for _, status := range []int{http.StatusInternalServerError, http.StatusGatewayTimeout} {
+		s, now := newDefaultScheduler(), simulationStart
+		e := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
+		now = now.Add(time.Minute)
+		s.finishAttempt(now, s.startAttempt(now), sendResult{status: status})
+		s.finishSpill(s.startSpill(now, spillLimits{maxDiskBytes: 4 << 20}), new(spool.Segment), spool.Stats{})
+
+		restored := &entry{event: e.event, createdAt: e.createdAt}
+		s.restore(now.Add(time.Second), restored, s.shelves[0].oldest())
+		if got := restored.serverErrorsSince; !got.Equal(e.serverErrorsSince) {
+			t.Errorf("status %d: got server errors since %s, want %s", status, got, e.serverErrorsSince)
 		}
 	}
 }
