@@ -28,8 +28,6 @@ const (
 	longestBackoff = 103 * time.Second
 	// roomyBacklog is the backlog up to which the buffer has room.
 	roomyBacklog = 0.65
-	// maxHangingEvents is how many events in two minutes may each hold a connection until the timeout.
-	maxHangingEvents = 400
 )
 
 // answer is how a sink responds: a status, or one of the constants.
