@@ -12,9 +12,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/find"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/score"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/show"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tail"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/usage"
 )
 
-// cli has the commands that the tests of this package run.
-var cli = clitest.CLI{drift.NewCommand, erase.NewCommand, export.NewCommand, find.NewCommand, replay.NewCommand, show.NewCommand, tail.NewCommand}
+// cli has the commands that the tests of this package run. The tests of all of them are here, because each test
+// binary that starts a table server takes seconds to link.
+var cli = clitest.CLI{
+	drift.NewCommand, erase.NewCommand, export.NewCommand, find.NewCommand, replay.NewCommand, score.NewCommand,
+	show.NewCommand, tail.NewCommand, usage.NewCommand,
+}

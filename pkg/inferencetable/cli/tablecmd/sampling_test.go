@@ -89,7 +89,7 @@ func TestUnsampledBodiesAndUsageEventsAreNoFault(t *testing.T) {
 	if count, err := table.Count(t.Context(), tt.DB, table.Filter{}); err != nil || count.Exchanges != 40 {
 		t.Errorf("got %d rows and %v, want 40", count.Exchanges, err)
 	}
-	got := allCommands.Run(t, "usage --by user_id --from "+tt.URL)
+	got := cli.Run(t, "usage --by user_id --from "+tt.URL)
 	clitest.CheckResult(t, got, 0, "user-0   20 ", "TOTAL    40 ", " 400 ", "Events known to be lost: 0")
 	if strings.Contains(got.Stderr, "Warning") {
 		t.Errorf("got %s, want no warning", got)

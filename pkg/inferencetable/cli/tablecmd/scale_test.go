@@ -21,8 +21,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/score"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
@@ -31,8 +29,6 @@ import (
 
 // The default is above the 10,000 IDs that one query can take to a server. make scale passes 100,000, which takes minutes.
 var scaleRows = flag.Int("scale-rows", 11_000, "number of rows in TestCommandsAtScale")
-
-var allCommands = append(clitest.CLI{score.NewCommand, usage.NewCommand}, cli...)
 
 // workload has the formats of a row's bodies, which take the row's number.
 type workload struct {
@@ -156,7 +152,7 @@ func TestCommandsAtScale(t *testing.T) {
 			var result clitest.Result
 			for _, command := range test.commands {
 				start := time.Now()
-				result = allCommands.Run(t, command+" --from "+server.URL)
+				result = cli.Run(t, command+" --from "+server.URL)
 				t.Logf("%s: %s", command, time.Since(start).Round(10*time.Millisecond))
 			}
 			if result.Status() != test.status || !strings.Contains(result.String(), test.want) {

@@ -6,14 +6,25 @@ SPDX-License-Identifier: Apache-2.0
 package ui
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 )
+
+// serverAt returns a table server of a cluster, whose transport dials serverURL.
+func serverAt(serverURL string) tableclient.ClusterServer {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("tcp", strings.TrimPrefix(serverURL, "http://"))
+	}
+	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
+	return tableclient.ClusterServer{Name: "sidenote-table", Transport: transport}
+}
 
 func TestUIProxyAdmitsOnlyItsUser(t *testing.T) {
 	upstream := httptest.NewServer(access.Guard{}.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -22,7 +33,7 @@ func TestUIProxyAdmitsOnlyItsUser(t *testing.T) {
 		}
 	})))
 	defer upstream.Close()
-	proxy := newUIProxy(clitest.NewClusterServer("sidenote-table", upstream.URL))
+	proxy := newUIProxy(serverAt(upstream.URL))
 
 	const address = "http://localhost:1234"
 	cookie := access.Cookie("localhost:1234", proxy.token).String()
@@ -49,7 +60,7 @@ func TestUIProxyAdmitsOnlyItsUser(t *testing.T) {
 	expect(http.StatusForbidden, http.MethodDelete, address+"/api/v1/exchanges", cookie, "")
 	expect(http.StatusForbidden, http.MethodPost, address+"/api/internal/exchanges/erase", cookie, address)
 
-	proxy = newUIProxy(clitest.NewClusterServer("sidenote-table", "http://127.0.0.1:1"))
+	proxy = newUIProxy(serverAt("http://127.0.0.1:1"))
 	expect(http.StatusBadGateway, http.MethodGet, address, access.Cookie("localhost:1234", proxy.token).String(), "")
 }
 
@@ -59,7 +70,7 @@ func TestUIProxyConfinesTheServer(t *testing.T) {
 		w.Header().Set("Set-Cookie", "session=chosen")
 	}))
 	defer upstream.Close()
-	proxy := newUIProxy(clitest.NewClusterServer("sidenote-table", upstream.URL))
+	proxy := newUIProxy(serverAt(upstream.URL))
 
 	request := httptest.NewRequest(http.MethodGet, "http://localhost:1234", nil)
 	request.AddCookie(access.Cookie(request.Host, proxy.token))
