@@ -7,10 +7,11 @@ package queueproxy
 
 import (
 	"go/ast"
+	"go/format"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
@@ -49,11 +50,16 @@ func fieldsThatCaptureSets(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	source := func(expression ast.Expr) string {
+		var text strings.Builder
+		_ = format.Node(&text, token.NewFileSet(), expression) // A literal without a type has no text.
+		return text.String()
+	}
 	var names []string
 	for node := range ast.Preorder(file) {
-		if literal, ok := node.(*ast.CompositeLit); ok && types.ExprString(literal.Type) == "admin.Status" {
+		if literal, ok := node.(*ast.CompositeLit); ok && source(literal.Type) == "admin.Status" {
 			for _, element := range literal.Elts {
-				names = append(names, types.ExprString(element.(*ast.KeyValueExpr).Key))
+				names = append(names, source(element.(*ast.KeyValueExpr).Key))
 			}
 		}
 	}
