@@ -182,6 +182,7 @@ var (
 )
 
 func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
+	t.Parallel()
 	// The bindings have the same age, so they take precedence in the order of their names.
 	h := newControllerHarness(t)
 	h.apply(
@@ -230,6 +231,7 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 }
 
 func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newControllerHarness(t)
 		h.apply(
@@ -254,6 +256,7 @@ func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 }
 
 func TestInferenceServicesAreEnqueuedOnClusterBindingChange(t *testing.T) {
+	t.Parallel()
 	h := newControllerHarness(t)
 	h.apply(NewNamespace(testNamespace), NewClusterBinding("privacy", withBan))
 	isvcs := fakeclient.Get(h.ctx).ServingV1beta1().InferenceServices(testNamespace)
@@ -282,6 +285,7 @@ func TestInferenceServicesAreEnqueuedOnClusterBindingChange(t *testing.T) {
 }
 
 func TestAmendmentIsEnqueuedOnInferenceServiceChange(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newControllerHarness(t)
 		isvc := FromYAML[v1beta1.InferenceService]("metadata: {name: iris, namespace: models, labels: {tier: gold}}",
@@ -305,6 +309,7 @@ func TestAmendmentIsEnqueuedOnInferenceServiceChange(t *testing.T) {
 }
 
 func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {
+	t.Parallel()
 	const serviceKey = "models/iris"
 	emptySettings := func(
 		context.Context, *settingsserver.Builder, *servingv1.Service, v1beta1.Problems,

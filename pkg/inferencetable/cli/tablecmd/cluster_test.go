@@ -146,6 +146,7 @@ func TestTailFollowsAllServersOfACluster(t *testing.T) {
 }
 
 func TestBlankFlagSelectsNoTable(t *testing.T) {
+	t.Parallel()
 	servers := []string{clitest.NewTable(t).URL}
 	for _, flag := range []string{"--from", "--namespace", "--context", "--kubeconfig"} {
 		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find "+flag+"="), 2, "invalid "+flag+": must not be blank")

@@ -140,6 +140,7 @@ func followCommands(t *testing.T, result clitest.Result) {
 // TestModel loses random events of two hops. No erasure may exit with 0 while a row of its user remains, and
 // neither the erasure nor a command that it prints may delete a row of another user.
 func TestModel(t *testing.T) {
+	t.Parallel()
 	tests := map[string]struct {
 		gatewayLoss, modelLoss float64
 		sampledRate            int
@@ -254,6 +255,7 @@ func anonymousCounts(result clitest.Result) []string {
 }
 
 func TestEraseCountsAnonymousRows(t *testing.T) {
+	t.Parallel()
 	for _, servers := range []int{1, 2} {
 		s := newShop(t, servers)
 		at := time.Now().Add(-2 * time.Hour)
@@ -292,6 +294,7 @@ func TestEraseCountsAnonymousRows(t *testing.T) {
 }
 
 func TestEraseRefusesNegations(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, 1)
 	for _, filter := range []string{"service=llm user_id!=(any)", "service=llm user_id!=42", "service=llm status!=(any)"} {
 		clitest.CheckResult(t, s.run("erase --yes "+filter), 2, "refusing to erase by")
@@ -299,6 +302,7 @@ func TestEraseRefusesNegations(t *testing.T) {
 }
 
 func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, 1)
 	at := time.Now().Add(-time.Minute)
 	// A shortened turn is linked by its last two answers, so they must be long, and differ.
@@ -335,6 +339,7 @@ func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
 }
 
 func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
+	t.Parallel()
 	for _, servers := range []int{1, 2} {
 		s := newShop(t, servers)
 		at := time.Now().Add(-time.Minute)
@@ -362,6 +367,7 @@ func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 }
 
 func TestEraseByUserNamesTheAnonymousRowsOfItsTraces(t *testing.T) {
+	t.Parallel()
 	for _, servers := range []int{1, 2} {
 		for _, identity := range []string{"user_id=42", "session_id=s42"} {
 			s := newShop(t, servers)
@@ -398,6 +404,7 @@ func TestEraseByUserNamesTheAnonymousRowsOfItsTraces(t *testing.T) {
 }
 
 func TestLettasDefaultUserIsAnonymous(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, 1)
 	at := time.Now().Add(-time.Minute)
 	s.gateway.chat("1", at, time.Millisecond, "42", "I am ill", 1)
@@ -408,6 +415,7 @@ func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 
 // Earlier releases left user_id empty if the body had a number.
 func TestOlderRowWithANumericUserIsNotAccepted(t *testing.T) {
+	t.Parallel()
 	s, now := newShop(t, 1), time.Now()
 	x := table.Exchange{
 		Time: table.NewTimestamp(now), CorrelationID: "older", Service: "llm", Path: "/v1/chat/completions",

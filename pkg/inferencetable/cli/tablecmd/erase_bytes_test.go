@@ -25,6 +25,7 @@ import (
 // TestEraseLeavesNoBytes erases people from random workloads, in which events arrive in any order and more than once.
 // It then searches all files for their names, without the help of the table.
 func TestEraseLeavesNoBytes(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

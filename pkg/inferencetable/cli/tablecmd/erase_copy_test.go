@@ -199,6 +199,7 @@ func TestCopyModel(t *testing.T) {
 }
 
 func TestCopyByTextHasTheLinesOfFind(t *testing.T) {
+	t.Parallel()
 	s, path := newShop(t, 1), filepath.Join(t.TempDir(), "copy.jsonl")
 	s.servers[0].AddChat(1, "I am Erika", "<b>Hello</b>")
 	s.servers[0].AddChat(2, "I am Wilma", "Hello")
@@ -218,6 +219,7 @@ func TestCopyByTextHasTheLinesOfFind(t *testing.T) {
 }
 
 func TestCopyHasTheVotesFromBeforeAChangeOfTeamBy(t *testing.T) {
+	t.Parallel()
 	before := clitest.NewTable(t)
 	before.AddChat(1, "Hello", "Hello")
 	before.AddChat(2, "Hi", "Hi")
@@ -236,6 +238,7 @@ func TestCopyHasTheVotesFromBeforeAChangeOfTeamBy(t *testing.T) {
 }
 
 func TestNothingIsErasedWithoutACompleteCopy(t *testing.T) {
+	t.Parallel()
 	source, dir := clitest.NewTable(t), t.TempDir()
 	source.AddChat(1, "Hello", "Hello")
 	path, existing := filepath.Join(dir, "copy"), filepath.Join(dir, "existing")
@@ -289,6 +292,7 @@ func TestNothingIsErasedWithoutACompleteCopy(t *testing.T) {
 }
 
 func TestErasingMoreThanTheCopyIsAFinding(t *testing.T) {
+	t.Parallel()
 	for _, arrive := range []func(*clitest.Table){
 		func(source *clitest.Table) { source.AddChat(2, "Hello", "Hello") },
 		func(source *clitest.Table) { addScore(t, source, 1, "judge", "Late", table.ScoreAttached) },
@@ -307,6 +311,7 @@ func TestErasingMoreThanTheCopyIsAFinding(t *testing.T) {
 }
 
 func TestDryRunSendsOnlyReads(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, 2)
 	addLinked(t, `
 		gate gateway 300 requestid=q

@@ -15,6 +15,7 @@ import (
 )
 
 func TestEraseReadsAFormFieldLikeABody(t *testing.T) {
+	t.Parallel()
 	const binary = "\x01\xfe\x00\x03 not a text"
 	form := func(value string) string { return url.Values{"a": {"1"}, "json": {value}}.Encode() }
 	inJSON := func(file string) string { return `{"b64": "` + base64.StdEncoding.EncodeToString([]byte(file)) + `"}` }

@@ -37,6 +37,7 @@ func (s *shop) checkKept(result clitest.Result, reason string, want ...string) {
 }
 
 func TestEraseByTextListsTheHopsThatItKeeps(t *testing.T) {
+	t.Parallel()
 	for _, servers := range []int{1, 2} {
 		s, at := newShop(t, servers), time.Now().Add(-time.Minute)
 		for id, texts := range map[string][2]string{
@@ -53,6 +54,7 @@ func TestEraseByTextListsTheHopsThatItKeeps(t *testing.T) {
 }
 
 func TestEraseByUserOrSessionListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
+	t.Parallel()
 	for _, filter := range []string{"session_id=s1", "user_id=ada --allow-anonymous=all"} {
 		s, start := newShop(t, 1), time.Now().Add(-time.Minute)
 		for n, request := range []string{`"user":"ada"`, `"previous_response_id":"resp_0"`, `"user":"bo"`} {
@@ -66,6 +68,7 @@ func TestEraseByUserOrSessionListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
 }
 
 func TestEraseByTextListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
+	t.Parallel()
 	const previous = `"previous_response_id":"resp_%d","input":"Go on"`
 	for name, test := range map[string]struct {
 		// turn refers to the turn with the given number, and every turn has the fields in all.
@@ -114,6 +117,7 @@ func TestEraseByTextListsTheLaterTurnsOfAStoredHistory(t *testing.T) {
 }
 
 func TestEraseListsTheLaterTurnsOfAConversation(t *testing.T) {
+	t.Parallel()
 	start := func(servers int, session string) *shop {
 		s, at := newShop(t, servers), time.Now().Add(-time.Minute)
 		var history string
@@ -179,6 +183,7 @@ func (s *shop) appendOlderRow(id, contentType, body string) {
 }
 
 func TestEraseListsTheOlderRowsThatItWouldFindIfTheyWereNew(t *testing.T) {
+	t.Parallel()
 	form := func(name string) string {
 		letter := base64.StdEncoding.EncodeToString([]byte("Dear " + name + strings.Repeat(", how are you", 20)))
 		return "A preamble\r\n--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n" + letter + "\r\n--b--\r\n"
@@ -201,6 +206,7 @@ func TestEraseListsTheOlderRowsThatItWouldFindIfTheyWereNew(t *testing.T) {
 }
 
 func TestEraseCountsABodyInAnUnknownCharsetAsOpaque(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		charset, body, name string
 		isOpaque            bool
@@ -236,6 +242,7 @@ func TestEraseCountsABodyInAnUnknownCharsetAsOpaque(t *testing.T) {
 }
 
 func TestEraseReadsTheDeclaredCharsetOfAPart(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddRequest("a", "multipart/form-data; boundary=b", "--b\r\nContent-Disposition: form-data; name=a; filename=a\r\n"+
 		"Content-Type: text/plain; charset=iso-8859-2\r\n\r\nI am Milo\xb9\r\n--b--\r\n")

@@ -26,6 +26,7 @@ import (
 )
 
 func TestLimitHoldsForAllServersTogether(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		args       string
 		wantStatus int
@@ -64,6 +65,7 @@ func TestLimitHoldsForAllServersTogether(t *testing.T) {
 }
 
 func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		args, wantErr string
 		wantLeft      int
@@ -103,6 +105,7 @@ func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
 }
 
 func TestLimitCountsScoresThatMatchByTheirOwnText(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		args       string
 		wantStatus int
@@ -142,6 +145,7 @@ func TestLimitCountsScoresThatMatchByTheirOwnText(t *testing.T) {
 }
 
 func TestEraseFailsIfTheServerLeavesMatches(t *testing.T) {
+	t.Parallel()
 	for args, want := range map[string]string{
 		"user_id=1":     "still matches 1 request.",
 		"user_id=voter": "still matches 0 requests and 1 score of other requests.",
@@ -159,6 +163,7 @@ func TestEraseFailsIfTheServerLeavesMatches(t *testing.T) {
 }
 
 func TestNewTrafficDoesNotFailAnErasure(t *testing.T) {
+	t.Parallel()
 	s, at := newShop(t, 1), time.Now().Add(-time.Minute)
 	s.gateway.chat("a", at, time.Second, "", "Hello", 1)
 	var isErased atomic.Bool

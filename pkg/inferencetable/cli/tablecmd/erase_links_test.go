@@ -82,6 +82,7 @@ func checkRows(t *testing.T, want string, servers ...*clitest.Table) {
 }
 
 func TestEraseFollowsLinks(t *testing.T) {
+	t.Parallel()
 	const byUser = "--where user_id=42"
 	// kept are the exchanges after the erasure, and unlisted those after the commands that it prints.
 	tests := map[string]struct{ rows, filter, output, kept, unlisted string }{
@@ -202,6 +203,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 }
 
 func TestEraseFollowsNoLinkToAnotherTeam(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
 	addLinked(t, `
 		gate gateway 300 requestid=q userid=42 team=a
@@ -213,6 +215,7 @@ func TestEraseFollowsNoLinkToAnotherTeam(t *testing.T) {
 }
 
 func TestOnlyTheTeamAttributeMakesARetention(t *testing.T) {
+	t.Parallel()
 	for teamBy, want := range map[string]int{"team": 0, "": 1} {
 		source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = teamBy })
 		addLinked(t, "gate gateway 300 requestid=q team=a\nmodel llm 100 requestid=q team=b", source)
@@ -222,6 +225,7 @@ func TestOnlyTheTeamAttributeMakesARetention(t *testing.T) {
 }
 
 func TestAnotherTeamCannotShieldAHop(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
 	addLinked(t, `
 		gate gateway 300 requestid=q userid=42 team=a
@@ -233,6 +237,7 @@ func TestAnotherTeamCannotShieldAHop(t *testing.T) {
 }
 
 func TestInterruptedErasureFindsItsLinksAgain(t *testing.T) {
+	t.Parallel()
 	const all = "Aardvark"
 	// Each of the three linked exchanges is erased by one call.
 	for failingCall := range int64(3) {
@@ -262,6 +267,7 @@ func TestInterruptedErasureFindsItsLinksAgain(t *testing.T) {
 }
 
 func TestErasureByAttributeReportsTheUserInABody(t *testing.T) {
+	t.Parallel()
 	server := clitest.NewTable(t)
 	addLinked(t, "header llm 100 userid=42", server)
 	server.AddEvent(1, "request", "/v1/chat/completions", `{"user":"42","messages":[{"role":"user","content":"Hi"}]}`)

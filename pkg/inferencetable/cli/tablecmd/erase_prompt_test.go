@@ -30,6 +30,7 @@ func (i interruptedInput) Read([]byte) (int, error) {
 }
 
 func TestInterruptEndsThePrompt(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "What arrived?", "A parcel.")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -47,6 +48,7 @@ func TestInterruptEndsThePrompt(t *testing.T) {
 }
 
 func TestTextsAndAnswersNeedATerminal(t *testing.T) {
+	t.Parallel()
 	for terminals, want := range map[string]string{
 		"":                    "add --yes and --max-delete",
 		"stdout":              "add --yes and --max-delete",

@@ -49,6 +49,7 @@ func newKeyFile(t *testing.T, word string) keyFile {
 // An erasure exits with 0 exactly if it has all keys of its field, and then leaves nothing of hers. It never deletes
 // another person's row.
 func TestEraseByPseudonymsModel(t *testing.T) {
+	t.Parallel()
 	keys := []keyFile{newKeyFile(t, "old"), newKeyFile(t, "new")}
 	for seed := range uint64(16) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -88,6 +89,7 @@ func TestEraseByPseudonymsModel(t *testing.T) {
 }
 
 func TestMissingKeysCountOnlyInTheScope(t *testing.T) {
+	t.Parallel()
 	key, other := newKeyFile(t, "risk"), newKeyFile(t, "sales")
 	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
 	addLinked(t, fmt.Sprintf(`
@@ -121,6 +123,7 @@ func TestMissingKeysCountOnlyInTheScope(t *testing.T) {
 }
 
 func TestEraseInAPseudonymizedTeam(t *testing.T) {
+	t.Parallel()
 	key := newKeyFile(t, "key")
 	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
 	addLinked(t, "before llm 100 team=risk\nafter llm 100 team="+key.Pseudonym("risk")+"\nother llm 100 team=sales", source)
@@ -131,6 +134,7 @@ func TestEraseInAPseudonymizedTeam(t *testing.T) {
 }
 
 func TestEraseByPseudonymTakesLinksVotesAndLateEvents(t *testing.T) {
+	t.Parallel()
 	old, key := newKeyFile(t, "old"), newKeyFile(t, "new")
 	for _, servers := range []int{1, 2} {
 		s, at := newShop(t, servers), time.Now().Add(-time.Minute)
@@ -163,6 +167,7 @@ func TestEraseByPseudonymTakesLinksVotesAndLateEvents(t *testing.T) {
 }
 
 func TestFindTakesTheRealValue(t *testing.T) {
+	t.Parallel()
 	old, key, source := newKeyFile(t, "old"), newKeyFile(t, "new"), clitest.NewTable(t)
 	var lines []string
 	for n, user := range []string{ada, old.Pseudonym(ada), key.Pseudonym(ada), key.Pseudonym("bob")} {
@@ -187,6 +192,7 @@ func TestFindTakesTheRealValue(t *testing.T) {
 }
 
 func TestQueriesWarnOfPseudonyms(t *testing.T) {
+	t.Parallel()
 	key := newKeyFile(t, "key")
 	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
 	for n, user := range []string{"42", key.Pseudonym("42"), key.Pseudonym("43"), "42"} {
@@ -228,6 +234,7 @@ func TestQueriesWarnOfPseudonyms(t *testing.T) {
 }
 
 func TestEraseByAnAddressFailsBesidePseudonyms(t *testing.T) {
+	t.Parallel()
 	key, other := newKeyFile(t, "key"), newKeyFile(t, "other")
 	hers, his := key.Pseudonym(ada), key.Pseudonym("bob@example.com")
 	for _, servers := range []int{1, 2} {
@@ -272,6 +279,7 @@ func TestEraseByAnAddressFailsBesidePseudonyms(t *testing.T) {
 }
 
 func TestEraseByAnAddressFailsBesideHerVotes(t *testing.T) {
+	t.Parallel()
 	key, s := newKeyFile(t, "key"), newShop(t, 1)
 	addLinked(t, "a llm 100 userid="+key.Pseudonym(ada)+" email="+ada+"\nexchange-1 shop 100 userid=bob", s.servers...)
 	addScore(t, s.servers[0], 1, key.Pseudonym("eve@example.com"), "Polite", table.ScoreAttached)
@@ -301,6 +309,7 @@ func (c *groupCounter) Aggregate(ctx context.Context, query table.AggregateQuery
 }
 
 func TestSearchForMissingKeysFetchesFewValues(t *testing.T) {
+	t.Parallel()
 	const rows = 150
 	common, rare, source := newKeyFile(t, "common"), newKeyFile(t, "rare"), clitest.NewTable(t)
 	lines := "z llm 100 order=psn_player customer=" + rare.Pseudonym("z")
@@ -325,6 +334,7 @@ func TestSearchForMissingKeysFetchesFewValues(t *testing.T) {
 }
 
 func TestEraseOfAnAddressIgnoresCase(t *testing.T) {
+	t.Parallel()
 	s, at := newShop(t, 1), time.Now().Add(-time.Minute)
 	s.servers[0].AddChat(1, "Hello", "Hello")
 	for n, user := range []string{"Ada@example.com", "ADA@EXAMPLE.COM", "ada@example.org"} {
@@ -339,6 +349,7 @@ func TestEraseOfAnAddressIgnoresCase(t *testing.T) {
 }
 
 func TestAPINamesMissingKeys(t *testing.T) {
+	t.Parallel()
 	key, source := newKeyFile(t, "key"), clitest.NewTable(t)
 	addLinked(t, "a llm 100 userid="+key.Pseudonym(ada)+"\nb llm 100 userid="+key.Pseudonym("bob"), source)
 	for _, test := range []struct {
@@ -363,6 +374,7 @@ func TestAPINamesMissingKeys(t *testing.T) {
 }
 
 func TestRowsWhoseAttributeWasDroppedWithoutAKeyAreAnonymous(t *testing.T) {
+	t.Parallel()
 	for field, attribute := range map[string]string{"customer": "customer", "request_id": "requestid", "id": "clientrequestid"} {
 		key, s := newKeyFile(t, "key"), newShop(t, 1)
 		for id, changed := range map[string]string{"dropped": attribute + ",data", "none": "data"} {
@@ -376,6 +388,7 @@ func TestRowsWhoseAttributeWasDroppedWithoutAKeyAreAnonymous(t *testing.T) {
 }
 
 func TestMaskedUserOfASidecarWithoutAKeyIsAnonymous(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewServerWith(t, func(options *embedded.Options) { options.Redact.Values = []string{"email"} })
 	model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
 	// The table's own redaction changes the request, and must not take the mask for the user.

@@ -18,6 +18,7 @@ import (
 )
 
 func TestEraseCountsRowsWithARedactedValue(t *testing.T) {
+	t.Parallel()
 	for filter, want := range map[string]int{
 		"customer=ada@example.com":                 2,
 		"customer=ada@example.com plan=free":       1,
@@ -66,6 +67,7 @@ func TestEraseCountsRowsWithARedactedValue(t *testing.T) {
 }
 
 func TestAttributeFromAListIsRedactedLikeItsElement(t *testing.T) {
+	t.Parallel()
 	const body = `{"columns":["ssn","country"],"data":[["078","de"]]}`
 	attributes := map[string]string{
 		"team": "risk", "person": "078", "country": "de", "bodyattributes": "person=data.0.0&country=data.0.1",
@@ -86,6 +88,7 @@ func TestAttributeFromAListIsRedactedLikeItsElement(t *testing.T) {
 }
 
 func TestThreadDoesNotHideAMaskedSession(t *testing.T) {
+	t.Parallel()
 	for session, wantStatus := range map[string]int{"s1": 1, "": 0} {
 		source := clitest.NewServerWith(t, func(options *embedded.Options) { options.Redact.Names = []string{"chat"} })
 		model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
@@ -99,6 +102,7 @@ func TestThreadDoesNotHideAMaskedSession(t *testing.T) {
 }
 
 func TestEraseCountsRowsWhoseIDTheSidecarRedacted(t *testing.T) {
+	t.Parallel()
 	for filter, want := range map[string]string{
 		"user_id=ada@example.com":               "2 requests whose user_id the sidecar has redacted",
 		"userid=ada@example.com":                "take userid from a header",

@@ -50,6 +50,7 @@ func checkBytes(t *testing.T, dirs []string, all, kept string) {
 }
 
 func TestEraseLeavesNoBytesOfScores(t *testing.T) {
+	t.Parallel()
 	const all = "Aardvark Bluebird Chipmunk Dormouse Elephant Flamingo"
 	tests := []struct {
 		filter, kept string
@@ -89,6 +90,7 @@ func TestEraseLeavesNoBytesOfScores(t *testing.T) {
 }
 
 func TestEraseByUserTakesTheUsersVotes(t *testing.T) {
+	t.Parallel()
 	const all = "parcel Aardvark Bluebird Chipmunk Dormouse Elephant Flamingo"
 	for _, test := range []struct{ filter, kept, want string }{
 		{"user_id=voter-4", "parcel Dormouse Elephant Flamingo", "The user gave 3 scores."},
@@ -147,6 +149,7 @@ func intercept(t *testing.T, server *clitest.Table, before func(*http.Request) e
 }
 
 func TestEraseReachesScoresOnOtherServers(t *testing.T) {
+	t.Parallel()
 	const all = "Aardvark Bluebird Chipmunk Dormouse Elephant Flamingo"
 	a, b, dirs := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
@@ -183,6 +186,7 @@ func TestEraseReachesScoresOnOtherServers(t *testing.T) {
 
 // A score that is attached after the scores were erased would outlive its exchange, and no erasure could find it.
 func TestEraseAttachesNoScoreInBetween(t *testing.T) {
+	t.Parallel()
 	a, b, _ := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
 	a.MustFlush()
@@ -207,6 +211,7 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 }
 
 func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
+	t.Parallel()
 	a, b, dirs := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
 	var selects atomic.Int64 // The counts need four. Preview and erasure each read the matches and their copies.
@@ -227,6 +232,7 @@ func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 }
 
 func TestEraseSendsManyExchangesInBatches(t *testing.T) {
+	t.Parallel()
 	const count = 20
 	a, b, dirs := newServers(t)
 	metadata := map[string]string{"padding": strings.Repeat("a", table.MaxScoreTargetBytes/(count-2))}
@@ -246,6 +252,7 @@ func TestEraseSendsManyExchangesInBatches(t *testing.T) {
 }
 
 func TestEraseNamesAnUnreadableFileOfScores(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "What arrived?", "A parcel.")
 	addScore(t, source, 1, "judge", "Aardvark", table.ScoreAttached)
@@ -260,6 +267,7 @@ func TestEraseNamesAnUnreadableFileOfScores(t *testing.T) {
 }
 
 func TestEraseReachesHalvesOnOtherServers(t *testing.T) {
+	t.Parallel()
 	const chat = "/v1/chat/completions"
 	a, b, dirs := newServers(t)
 	a.AddEvent(1, "request", chat, `{"user":"erika","messages":[]}`)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestFiltersTakeShortIDs(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, 1)
 	add := func(id, text string, age time.Duration) string {
 		at := time.Now().Add(-age)

@@ -25,6 +25,7 @@ import (
 )
 
 func TestEraseDeletesWhatFindShows(t *testing.T) {
+	t.Parallel()
 	for _, filter := range []string{
 		"secret parcel",
 		"--where user_id=1",
@@ -56,6 +57,7 @@ func TestEraseDeletesWhatFindShows(t *testing.T) {
 }
 
 func TestTheAPIReadsAFilterAsTheCommandsDo(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	for n := range 3 {
 		source.AddChat(n, "What arrived?", "A secret parcel.")
@@ -103,6 +105,7 @@ func TestTheAPIReadsAFilterAsTheCommandsDo(t *testing.T) {
 }
 
 func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name, stdin string
 		args        []string
@@ -167,6 +170,7 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 }
 
 func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
+	t.Parallel()
 	for _, cause := range []error{errors.New("locked"), errors.ErrUnsupported} {
 		t.Run(cause.Error(), func(t *testing.T) {
 			var bucket *objstoretest.FaultyBucket
@@ -195,6 +199,7 @@ func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
 }
 
 func TestEraseCanBeRepeatedAfterTheLastRowWithAnAttribute(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "What arrived?", "A parcel.")
 
@@ -208,6 +213,7 @@ func TestEraseCanBeRepeatedAfterTheLastRowWithAnAttribute(t *testing.T) {
 }
 
 func TestEraseByTextReadsOtherEncodings(t *testing.T) {
+	t.Parallel()
 	const lateEventsNote = "Note: matching events that are still on their way will be stored. Only an erasure\n" +
 		"by user_id or session_id, without a text or a comparison, also applies to those."
 	source := clitest.NewTable(t)
@@ -239,6 +245,7 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 }
 
 func TestEraseReachesAllServers(t *testing.T) {
+	t.Parallel()
 	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	var from []string
 	for shard := range 3 {
@@ -274,6 +281,7 @@ func TestEraseReachesAllServers(t *testing.T) {
 
 // The second server flushes its matches before it erases them. The first server has finished by then, and reads them.
 func TestEraseLeavesNoFileInAnotherServersCache(t *testing.T) {
+	t.Parallel()
 	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	var buckets [2]*objstoretest.FaultyBucket
 	var servers [2]*clitest.Table
@@ -303,6 +311,7 @@ func TestEraseLeavesNoFileInAnotherServersCache(t *testing.T) {
 }
 
 func TestEraseNamesTheServerThatFails(t *testing.T) {
+	t.Parallel()
 	broken := clitest.NewTableWith(t, func(options *db.Options) {
 		bucket := objstoretest.NewFaultyBucket(options.Bucket)
 		bucket.Before(func(op objstoretest.Op, _ string) error {
@@ -322,6 +331,7 @@ func TestEraseNamesTheServerThatFails(t *testing.T) {
 }
 
 func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddToolLoop()
 	source.AddChat(1, "Is Müller a friend of Erika?", "No.")
@@ -342,6 +352,7 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 }
 
 func TestEraseReportsNoErasureForAMisspelledAttribute(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "What arrived?", "A parcel.")
 
@@ -353,6 +364,7 @@ func TestEraseReportsNoErasureForAMisspelledAttribute(t *testing.T) {
 }
 
 func TestEraseNeedsAnExplicitCluster(t *testing.T) {
+	t.Parallel()
 	server := clitest.NewTable(t)
 	server.AddChat(1, "What arrived?", "A secret.")
 	servers := []string{server.URL}
@@ -381,6 +393,7 @@ func TestEraseNeedsAnExplicitCluster(t *testing.T) {
 }
 
 func TestEraseListsThePhraseWithDigitsBetweenItsWords(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	for id, body := range map[string]string{
 		"plain": "Erika Mustermann", "numbered": "11 Dear Erika\n12 Mustermann", "footnote": "Erika[1] Mustermann",

@@ -12,6 +12,7 @@ import (
 )
 
 func TestEraseCannotReadTokenIDs(t *testing.T) {
+	t.Parallel()
 	const predict, infer, chat = "/v1/models/m:predict", "/v2/models/m/infer", "/v1/chat/completions"
 	for name, test := range map[string]struct {
 		path, body string

@@ -334,6 +334,7 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 }
 
 func TestExportNamesUnreadableFiles(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	tt.AddPredictions(`
 		{"instances":[{"a":1}]} {"predictions":[0]} namespace=damaged

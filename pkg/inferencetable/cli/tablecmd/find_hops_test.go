@@ -12,6 +12,7 @@ import (
 )
 
 func TestNamesTheComponent(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	tt.AddPredictions(`{"instances":[[1]]} {"predictions":[1]} component=transformer`)
 	clitest.CheckResult(t, cli.Run(t, "find --from "+tt.URL), 0, "my-model/transformer")

@@ -19,6 +19,7 @@ import (
 )
 
 func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	for n := range 5 {
 		source.AddChat(n, "one\nor\ttwo", "yes\n\nno")
@@ -71,18 +72,21 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 }
 
 func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "<system-reminder>No tasks.</system-reminder>Why?", "Because.")
 	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "  llama  /v1/chat/completions\n  input        Why?\n")
 }
 
 func TestFindShowsBothEndsOfALongPrompt(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "Use these sources. "+strings.Repeat("A timetable. ", 1000)+"When is the ferry?", "At six.")
 	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "Use these sources.", "When is the ferry?\n")
 }
 
 func TestFindRestoresTheQuotesThatTheShellHasRemoved(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "stock is out", "")
 	source.AddChat(2, "out of stock", "")
@@ -98,6 +102,7 @@ func TestFindRestoresTheQuotesThatTheShellHasRemoved(t *testing.T) {
 }
 
 func TestFindSorts(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	for _, n := range []int{2, 3, 1} {
 		source.AddChat(n, fmt.Sprint("question-", n), "")
@@ -108,6 +113,7 @@ func TestFindSorts(t *testing.T) {
 }
 
 func TestFindShowsTheSearchedWordsOfALongText(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	padding := strings.Repeat("Zürich, 世界 ", 1000)
 	source.AddChat(1, padding+"INVOICE 17"+padding, padding+"The invoice 17"+padding)
@@ -120,6 +126,7 @@ func TestFindShowsTheSearchedWordsOfALongText(t *testing.T) {
 }
 
 func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "Which parcel?", "The flushed parcel.")
 	source.MustFlush()
@@ -156,6 +163,7 @@ func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
 }
 
 func TestFindExplainsAWrongLocation(t *testing.T) {
+	t.Parallel()
 	for from, wantMessage := range map[string]string{
 		t.TempDir():          "inference table not found",
 		"s3://my-bucket":     "run the same command with sidenote-table",
@@ -169,6 +177,7 @@ func TestFindExplainsAWrongLocation(t *testing.T) {
 }
 
 func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddChat(1, "my prompt", "")
 
@@ -197,6 +206,7 @@ func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
 }
 
 func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddToolLoop()
 	const snippet = `  tool result  {"name":"«Erika» «Müller»"}`
@@ -216,6 +226,7 @@ func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
 }
 
 func TestFindPrintsTheDownloadAsCSV(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	for n := range 60 {
 		source.AddChat(n, "Grüße,\n\"two\"", "=1+1")
@@ -244,6 +255,7 @@ func TestFindPrintsTheDownloadAsCSV(t *testing.T) {
 }
 
 func TestFindRoundsPredictionsOnlyInText(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	source.AddExchange(1, "/v1/models/m:predict", `{"predictions":[0.5432136168629449,-1.234567e-7,2]}`)
 	for args, want := range map[string]string{

@@ -16,6 +16,7 @@ import (
 )
 
 func TestTableSelection(t *testing.T) {
+	t.Parallel()
 	running := clitest.NewTable(t).URL
 	const stopped = "http://127.0.0.1:1"
 	const usesCluster = "Using the table in namespace audit of context prod\n"

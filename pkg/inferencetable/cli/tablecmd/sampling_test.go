@@ -81,6 +81,7 @@ func newSampledChats(t *testing.T) *clitest.Table {
 }
 
 func TestUnsampledBodiesAndUsageEventsAreNoFault(t *testing.T) {
+	t.Parallel()
 	tt := newSampledChats(t)
 	summaries, err := tt.DB.Completeness(t.Context(), time.Time{})
 	if err != nil || len(summaries) != 1 || summaries[0].NeedsAttention() {
@@ -97,6 +98,7 @@ func TestUnsampledBodiesAndUsageEventsAreNoFault(t *testing.T) {
 }
 
 func TestErasureByUserFindsUnsampledRows(t *testing.T) {
+	t.Parallel()
 	tt := newSampledChats(t)
 	clitest.CheckResult(t, cli.Run(t, "erase user_id=user-0 --yes --from "+tt.URL), 0, "20 requests")
 	if count, err := table.Count(t.Context(), tt.DB, table.Filter{}); err != nil || count.Exchanges != 20 {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestScoresAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
 	_, run := newTable(t)
 	const file = "Reviews;;;;\n;;;;\nExchange;Name;Value;Time;Remarks\n" +
 		"exchange-1; quality ;0,5;02.01.2026 03:04;ask again\n;;;;\nexchange-1;polite;Yes;;\n"
@@ -33,6 +34,7 @@ func TestScoresAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestReviewOfADownload(t *testing.T) {
+	t.Parallel()
 	// The list has exchange-2 first.
 	added := [][]any{{"Quality", "Polite", "language"}, {nil, "no", "no"}, {0.5, "yes", "de"}}
 	for format, review := range map[string]func(*testing.T, string) string{
@@ -82,6 +84,7 @@ func TestReviewOfADownload(t *testing.T) {
 }
 
 func TestFailedFormulaIsNoLabel(t *testing.T) {
+	t.Parallel()
 	_, run := newTable(t)
 	const review = "correlation_id,a\nexchange-1,#1\nexchange-2,"
 	clitest.CheckResult(t, run(review+"#N/A", "score -f - --column a"), 2, "line 3", "error of a formula")
@@ -90,6 +93,7 @@ func TestFailedFormulaIsNoLabel(t *testing.T) {
 }
 
 func TestReviewScoresTheHopOfItsRow(t *testing.T) {
+	t.Parallel()
 	server, run := newTable(t)
 	for _, component := range []string{"transformer", "predictor"} {
 		event := cloudevents.New()
@@ -126,6 +130,7 @@ func TestReviewScoresTheHopOfItsRow(t *testing.T) {
 }
 
 func TestCommentsOfAReview(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		header, flags string
 		// want has the explanations of the scores grade and tone.
@@ -155,6 +160,7 @@ func TestCommentsOfAReview(t *testing.T) {
 var explanationField = regexp.MustCompile(`"explanation":("\w+")`)
 
 func TestFormulaWithoutAResultFailsOnlyWhereItIsRead(t *testing.T) {
+	t.Parallel()
 	header := []any{"correlation_id", "input", "grade", "explanation"}
 	for cell, want := range map[string]string{
 		"B2": "", "C1": "the name of column 3", "A2": "column correlation_id", "C2": "column grade", "D2": "column explanation",
@@ -178,6 +184,7 @@ func TestFormulaWithoutAResultFailsOnlyWhereItIsRead(t *testing.T) {
 }
 
 func TestErrorsOfAFileNameTheirCause(t *testing.T) {
+	t.Parallel()
 	_, run := newTable(t)
 	const header = "exchange,name,value\nexchange-1,quality,1\n"
 	for file, want := range map[string]string{

@@ -31,6 +31,7 @@ func newTable(t *testing.T) (*clitest.Table, func(stdin, commandLine string) cli
 }
 
 func TestScoreAnExchangeThatFindPrinted(t *testing.T) {
+	t.Parallel()
 	_, run := newTable(t)
 	id, _, _ := strings.Cut(run("", "find Bern").Stdout, " ")
 
@@ -45,6 +46,7 @@ func TestScoreAnExchangeThatFindPrinted(t *testing.T) {
 }
 
 func TestScoreByShortIDGoesToNoOtherRow(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	// The scored row is a predictor's, and has the correlation ID a.
 	for name, other := range map[string]struct {
@@ -97,6 +99,7 @@ func TestScoreByShortIDGoesToNoOtherRow(t *testing.T) {
 }
 
 func TestScoreFromAFile(t *testing.T) {
+	t.Parallel()
 	for format, file := range map[string]string{
 		"CSV": "\uFEFFname, exchange,value,label,explanation,id,time\r\n" +
 			"helpful,exchange-1,0,,\"No,\nnever\",,\r\n" +
@@ -114,6 +117,7 @@ func TestScoreFromAFile(t *testing.T) {
 }
 
 func TestScoresThatAreNotAttachedAreAFinding(t *testing.T) {
+	t.Parallel()
 	server, run := newTable(t)
 	for n := range 2 {
 		server.AddEvent(10+n, "request", "/v1/chat/completions", `{"messages":[{"role":"user","content":"Hi"}]}`)
@@ -132,6 +136,7 @@ func TestScoresThatAreNotAttachedAreAFinding(t *testing.T) {
 }
 
 func TestLongExplanationsFitIntoRequests(t *testing.T) {
+	t.Parallel()
 	_, run := newTable(t)
 	// JSON takes six bytes for each of these characters.
 	explanation := strings.Repeat("\x01", table.MaxExplanationBytes)
@@ -145,6 +150,7 @@ func TestLongExplanationsFitIntoRequests(t *testing.T) {
 }
 
 func TestInvalidInputSendsNothing(t *testing.T) {
+	t.Parallel()
 	const csv = "exchange,name,value,time\nexchange-1,a,1,\n"
 	_, run := newTable(t)
 	for _, test := range []struct{ stdin, args, want string }{
@@ -173,6 +179,7 @@ func TestInvalidInputSendsNothing(t *testing.T) {
 }
 
 func TestScoreReachesTheServerThatHasTheExchange(t *testing.T) {
+	t.Parallel()
 	catalog := clitest.SharedBucket{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
 	var servers []string
 	for shard := range 2 {

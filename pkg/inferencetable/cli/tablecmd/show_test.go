@@ -21,6 +21,7 @@ import (
 )
 
 func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	longText := strings.Repeat("parcel ", 100) + "end"
 	source.AddChat(1, longText, "Flushed.")
@@ -44,6 +45,7 @@ func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
 }
 
 func TestShowLooksAtTheTimeInAnIDFirst(t *testing.T) {
+	t.Parallel()
 	const day = 24 * time.Hour
 	type row struct {
 		age   time.Duration
@@ -100,6 +102,7 @@ func TestShowLooksAtTheTimeInAnIDFirst(t *testing.T) {
 }
 
 func TestShowPrintsAGRPCError(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	event := cloudevents.New()
 	event.SetID("call")
@@ -118,6 +121,7 @@ func TestShowPrintsAGRPCError(t *testing.T) {
 }
 
 func TestShowRefusesAnAmbiguousID(t *testing.T) {
+	t.Parallel()
 	source := clitest.NewTable(t)
 	now := time.Now()
 	// The checksums of the first two are equal.

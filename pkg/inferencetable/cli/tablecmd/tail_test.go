@@ -191,6 +191,7 @@ func TestTailFailsIfItCannotFindTheNewToken(t *testing.T) {
 }
 
 func TestTailRefusesThePastWithARemedy(t *testing.T) {
+	t.Parallel()
 	for _, args := range []string{"--from " + t.TempDir(), "--from s3://my-bucket", "--since 1h"} {
 		result := cli.Run(t, "tail "+args)
 		if result.Err == nil || !strings.Contains(result.Stderr, "sidenote find") {

@@ -17,6 +17,7 @@ import (
 )
 
 func TestCompare(t *testing.T) {
+	t.Parallel()
 	guide, err := os.ReadFile("../../../../docs/table/canary.md")
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +78,7 @@ func TestCompare(t *testing.T) {
 // TestGateAsksForOneService follows the gate's advice. The canary in prod has logged nothing, and the one in staging is
 // fine.
 func TestGateAsksForOneService(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	const shop = chat + "inferenceservicename=shop "
 	addResponses(tt, time.Now().Add(-time.Minute), slices.Concat(

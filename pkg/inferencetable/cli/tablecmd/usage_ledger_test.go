@@ -251,6 +251,7 @@ func playAll(t *testing.T, plays []play, settings string) (map[int]cloudevent.Us
 // The promise: a usage event and its row agree on the counts, the model, whether the call is auxiliary, and whether the
 // counts are final.
 func TestUsageEventAgreesWithItsRow(t *testing.T) {
+	t.Parallel()
 	var plays []play
 	for _, f := range append(loadFixtures(t), grpcFixtures()...) {
 		for _, ending := range []string{"whole", "cancelled", "broken", "307", "429", "504"} {
@@ -293,6 +294,7 @@ func TestUsageEventAgreesWithItsRow(t *testing.T) {
 }
 
 func TestUsageEventSaysWhatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
 	const (
 		text    = `data: {"choices":[{"delta":{"content":"Hi"}}]}` + "\n\n"
 		running = `data: {"choices":[{"delta":{"content":"Hi"}}],"usage":{"prompt_tokens":7,"completion_tokens":1}}` + "\n\n"
@@ -332,6 +334,7 @@ func TestUsageEventSaysWhatItDoesNotKnow(t *testing.T) {
 }
 
 func TestRowHasTheUserOfAnOmittedBody(t *testing.T) {
+	t.Parallel()
 	const session = `{"jsonrpc":"2.0","id":1,"method":"message/send","params":{"message":{"contextId":"c-1"}}}`
 	plays := []play{
 		{fixture{Request: message{Path: chatPath, Body: chatRequest}}, "whole"},

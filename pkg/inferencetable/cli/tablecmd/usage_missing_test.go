@@ -35,6 +35,7 @@ func addReport(tt *clitest.Table, at time.Time, instance string, sequence, missi
 }
 
 func TestTotalNamesItsMissingRequests(t *testing.T) {
+	t.Parallel()
 	at := time.Now().UTC().Add(-time.Minute)
 	day, tt := at.Format(time.DateOnly), clitest.NewTable(t)
 	addResponses(tt, at, chat+"team=risk", chat+"team=risk")
@@ -74,6 +75,7 @@ func TestTotalNamesItsMissingRequests(t *testing.T) {
 }
 
 func TestDownloadHasEveryWarningOfThePage(t *testing.T) {
+	t.Parallel()
 	at, tt := time.Now().UTC().Add(-time.Hour), clitest.NewTable(t)
 	addResponses(tt, at, stream+"team=risk agentinstance=silent agentsequence=1", chat+"team=risk sampledrate=10")
 	addReport(tt, at, "a", 1, 5)

@@ -62,6 +62,7 @@ func findGroups(t *testing.T, text, pattern string) []string {
 // Each measure changes if a place ignores the weights, or takes the fast failures for latency, or counts the request
 // that only tokenizes.
 func TestOneQuestionHasOneAnswer(t *testing.T) {
+	t.Parallel()
 	prices, err := usage.ParsePrices([]byte("currency: USD\nmodels:\n- {model: llama, input: 1, output: 5}\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -144,6 +145,7 @@ func TestOneQuestionHasOneAnswer(t *testing.T) {
 }
 
 func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
+	t.Parallel()
 	opened, err := embedded.Open(embedded.Options{DB: db.Options{Dir: t.TempDir(), Syncer: fsync.None{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -172,6 +174,7 @@ func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
 }
 
 func TestSuggestedCommandsGiveATotal(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	const hop = chat + "namespace=prod team=a genairesponseid=chatcmpl-8c1f04b7e2d94a6b inferenceservicename="
 	addResponses(tt, time.Now().Add(-time.Hour), hop+"gateway durationms=90", hop+"llama")

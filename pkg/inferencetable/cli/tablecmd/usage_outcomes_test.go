@@ -80,6 +80,7 @@ func sendOutcomes(t *testing.T, sidecar *agenttest.Harness, outcome string, coun
 }
 
 func TestKnownMixGivesTheTrueRates(t *testing.T) {
+	t.Parallel()
 	opened, err := embedded.Open(embedded.Options{DB: db.Options{Dir: t.TempDir(), Syncer: fsync.None{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +135,7 @@ func TestKnownMixGivesTheTrueRates(t *testing.T) {
 }
 
 func TestGateFailsACanaryThatClientsLeave(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	round := []string{"revision=v1", "revision=v2", "revision=v2 type=failure cancelled=before_output"}
 	addResponses(tt, time.Now().Add(-time.Minute), slices.Repeat(round, 200)...)

@@ -16,6 +16,7 @@ import (
 )
 
 func TestScores(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	addResponses(tt, time.Now().Add(-time.Hour),
 		"correlationid=a revision=r-1", "correlationid=b revision=r-1 statuscode=500", "correlationid=c revision=r-1",

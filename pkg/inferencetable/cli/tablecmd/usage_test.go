@@ -116,6 +116,7 @@ func TestGuide(t *testing.T) {
 
 // Shed events leave gaps, but the totals include them. A reader must not be led to add them again.
 func TestShedEvents(t *testing.T) {
+	t.Parallel()
 	const agent = "agentinstance=a agentsequence="
 	at := time.Now().UTC().Add(-time.Hour).Truncate(time.Hour)
 	tt := clitest.NewTable(t)
@@ -135,6 +136,7 @@ func TestShedEvents(t *testing.T) {
 }
 
 func TestRecentGapsAreNotLost(t *testing.T) {
+	t.Parallel()
 	const agent = "agentinstance=a agentsequence="
 	tt := clitest.NewTable(t)
 	before := time.Now().Add(-completeness.WatermarkDelay).Truncate(time.Second)
@@ -153,6 +155,7 @@ func TestRecentGapsAreNotLost(t *testing.T) {
 }
 
 func TestWarnsThatLoggingWasOff(t *testing.T) {
+	t.Parallel()
 	report := cloudevents.New()
 	report.SetID("1")
 	report.SetSource("my-model")
@@ -168,6 +171,7 @@ func TestWarnsThatLoggingWasOff(t *testing.T) {
 }
 
 func TestFlags(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=risk genaierrortype=_OTHER", stream)
 	for _, test := range []struct {
@@ -198,6 +202,7 @@ func TestFlags(t *testing.T) {
 }
 
 func TestReportWithoutPeriodSaysSo(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	addResponses(tt, time.Now().Add(-2*time.Hour), chat+"team=risk")
 	for flags, want := range map[string]bool{"--by team": true, "--since 1d": false, "--until 1h": false} {
@@ -209,6 +214,7 @@ func TestReportWithoutPeriodSaysSo(t *testing.T) {
 }
 
 func TestReportByAnAttributeWarnsOfUnconfirmedRows(t *testing.T) {
+	t.Parallel()
 	const warning = "The attributes of 2 logged requests may be outdated"
 	tt := clitest.NewTable(t)
 	at := time.Now().Add(-time.Hour)
@@ -229,6 +235,7 @@ func TestReportByAnAttributeWarnsOfUnconfirmedRows(t *testing.T) {
 
 // The sidecar sheds two requests of each tenant. Only the first tenant sends another, which carries its own weights.
 func TestShedEventsThatNoExchangeCarriesAreMissing(t *testing.T) {
+	t.Parallel()
 	const agent = "agentinstance=a agentsequence="
 	tt := clitest.NewTable(t)
 	addResponses(tt, time.Now().UTC().Add(-time.Hour).Truncate(time.Hour), chat+agent+"1 tenant=gone",
@@ -239,6 +246,7 @@ func TestShedEventsThatNoExchangeCarriesAreMissing(t *testing.T) {
 }
 
 func TestWithoutMatchesAModelThatOnlyTheBodyNames(t *testing.T) {
+	t.Parallel()
 	tt := clitest.NewTable(t)
 	tt.AddEvent(1, "request", "/v1/chat/completions", `{"model":"llama","messages":[{"role":"user","content":"Hi"}]}`)
 	tt.AddEvent(1, "failure", "/v1/chat/completions", `{"error":{"message":"timeout"}}`)
