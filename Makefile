@@ -64,10 +64,13 @@ ifdef TZ
 test: test-flags += -count=1
 endif
 
-# Many tests wait on I/O, so four packages run at a time.
+# Many tests wait on I/O, so four packages run at a time. go test starts them in the order of its arguments. The slow
+# ones go first, so that none of them runs alone at the end.
 .PHONY: test
+test: slow-packages := ./pkg/agent ./pkg/inferencetable/storage/db ./pkg/inferencetable/cli/tablecmd ./pkg/cli/dev \
+  ./pkg/reconciler ./test/...
 test: ## Run the unit and conformance tests of the main module. Needs only Go. FULL=1 adds slow tests and seeds.
-	$(call go-test,.) -p=4 $(test-flags) $(call with-tests,.,./...)
+	$(call go-test,.) -p=4 $(test-flags) $(call with-tests,.,$(slow-packages) ./...)
 
 # Only this module needs Google's and Azure's SDKs, which take minutes to compile, so make test leaves it out.
 .PHONY: test-cloud
