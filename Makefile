@@ -47,7 +47,8 @@ quickstart-cluster: ## Run the same example on a cluster, such as kind.
 # $(call go-test,DIRECTORY) runs go test there, and does not let a test go missing: see hack/stricttest.
 # go vet would type-check every dependency again, and make lint runs it. With GOGC=400, the compiler needs less
 # CPU time for the same output. -toolexec applies that setting only to the build.
-go-test = go run ./hack/stricttest -C=$(1) -vet=off -toolexec='env GOGC=400'
+compiler-gc := GOGC=400
+go-test = go run ./hack/stricttest -C=$(1) -vet=off -toolexec='env $(compiler-gc)'
 
 # $(call with-tests,DIRECTORY,PATTERNS) lists the packages that have tests. go test would compile the others too,
 # which make lint does already.
@@ -58,6 +59,9 @@ ifneq ($(FULL),1)
 test: test-flags := -short
 test: export GOGC := 400
 endif
+
+# Most packages of the main module compile within 1 GiB, and so need no garbage collection at all.
+test: compiler-gc := GOGC=off GOMEMLIMIT=1GiB
 
 # Go's test cache ignores the time zone, so a result from another zone would pass for this one.
 ifdef TZ
