@@ -80,9 +80,9 @@ type Pair struct {
 	service string
 	// silence describes the side that has stopped logging requests. It is nil if neither has, or the verdict is Worse.
 	silence *silence
-	// quietSince is the last request of a candidate that has stopped after its baseline, and so cannot pass. The verdict
-	// stands, because the service may only be idle.
-	quietSince time.Time
+	// doubt says why the candidate cannot pass: it stopped or failed after its baseline. The verdict stands, because
+	// the service may only be idle, or have an outage that the baseline would have shared.
+	doubt string
 	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
 	mayBeChance bool
 	// omitsLater is true if the candidate went on after the period, which ended with the baseline's last request.
@@ -111,7 +111,8 @@ type Side struct {
 	Filter table.Filter
 
 	// whole holds this side's totals over the query's full time range, and compared the baseline's in the Period.
-	whole, compared usage.Totals
+	whole    usage.Totals
+	compared *sample
 	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
 	firstRequest, lastRequest time.Time
 	// strays counts the requests after lastRequest that [Comparison.trimStrays] has left out.
@@ -338,7 +339,7 @@ func (c *Comparison) newPair(
 			Period:    period,
 			service:   c.serviceConditions(m.scope.values),
 		}
-		baseline, candidate, err := c.readSamples(ctx, querier, pair)
+		baseline, candidate, err := c.readSamples(ctx, querier, m, period)
 		if err != nil {
 			return Pair{}, err
 		}
@@ -350,7 +351,7 @@ func (c *Comparison) newPair(
 		if pair.Verdict != Worse && period.IsSequential {
 			pair.Verdict = TooFewRequests
 		}
-		pair.Baseline.compared = baseline.totals
+		pair.Baseline.compared = baseline
 		wentOn := m.baseline.lastRequest.Before(period.Until) && m.candidate.lastRequest.After(period.Until)
 		pair.omitsLater = wentOn && m.candidate.whole.Logged-candidate.totals.Logged >= minServedRequests
 		if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
@@ -362,7 +363,7 @@ func (c *Comparison) newPair(
 	if err != nil {
 		return Pair{}, err
 	}
-	isSwitch, err := c.isSwitch(ctx, querier, pair)
+	isSwitch, err := c.isSwitch(ctx, querier, m, pair)
 	if err != nil {
 		return Pair{}, err
 	}
@@ -371,13 +372,13 @@ func (c *Comparison) newPair(
 			return Pair{}, err
 		}
 		// However few requests a candidate has had, it had them alone if the baseline paused meanwhile.
-		isSwitch = pair.Verdict == Silent && pair.Baseline.compared.Logged == 0 &&
+		isSwitch = pair.Verdict == Silent && pair.Baseline.compared.totals.Logged == 0 &&
 			min(m.baseline.whole.Logged, m.candidate.whole.Logged) > 0
 	}
 	// A baseline with a small share has too few requests in the common period to show even a total failure.
 	all := pair.Candidate.whole
 	failsAll := all.Failures >= minServedRequests && all.Failures == all.Requests-all.Cancelled-all.WithoutResponse
-	isBroken := failsAll && pair.Baseline.compared.Failures == 0
+	isBroken := failsAll && pair.Baseline.compared.totals.Failures == 0
 	if isSwitch || (isBroken && pair.Verdict != Worse && pair.Baseline.whole.Logged > 0) {
 		whole, err := evaluateIn(c.wholePeriod(m))
 		if err != nil {
@@ -389,13 +390,20 @@ func (c *Comparison) newPair(
 		}
 	}
 	pair.Summary = c.summarize(pair)
-	if whole := pair.Candidate.whole; pair.omitsLater {
-		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline's last request. With that time, its "+
+	if pair.omitsLater {
+		_, alone, err := c.readSamples(ctx, querier, m, Period{Since: pair.Period.Until, Until: c.queryEnd()})
+		if err != nil {
+			return Pair{}, err
+		}
+		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline's last request, in which its "+
 			"failure rate is %s, and its median latency %s.",
-			usage.FailureRate.Describe(whole), usage.MedianLatency.Describe(whole))
+			usage.FailureRate.Describe(alone.totals), usage.MedianLatency.Describe(alone.totals))
+		if pair.Verdict != Worse && evaluateFailures(pair.Baseline.compared, alone, earlyStrictness) == Worse {
+			pair.doubt = fmt.Sprintf("%q failed more once it served alone: look for an outage or roll back", m.candidate.Value)
+		}
 	}
-	if !pair.quietSince.IsZero() {
-		pair.Summary += " " + pair.describeQuiet() + "."
+	if pair.doubt != "" {
+		pair.Summary += " " + pair.doubt + "."
 	} else if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
 		pair.RuledOut = pair.describeTolerances()
 	}

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -55,8 +54,8 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 		return false, c.Pairs[0].missingEvidence()
 	}
 	for _, pair := range c.Pairs {
-		if !pair.quietSince.IsZero() && !pair.isPast {
-			return false, fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", pair.describeQuiet())
+		if pair.doubt != "" && !pair.isPast {
+			return false, errors.New(pair.doubt)
 		}
 		// If the better side is the older one, a canary is worse.
 		if pair.Verdict == Better && !pair.isPast && (pair.Candidate.isEarlier || !c.isOrdered(pair)) {
@@ -97,11 +96,6 @@ func (p Pair) missingEvidence() error {
 		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			p.Candidate.Value, p.Baseline.Value)
 	}
-}
-
-func (p Pair) describeQuiet() string {
-	return fmt.Sprintf("%q has stopped after its baseline, with its last request at %s",
-		p.Candidate.Value, format.Time(p.quietSince))
 }
 
 // isOrdered reports whether the user's names or Knative's numbers, as in shop-00002, show that the baseline is the

@@ -28,7 +28,7 @@ type deployed struct {
 	failureRate, laterFailureRate float64
 	latencyMS                     int64
 
-	// share is its share as a canary, or 0 if it never was one.
+	// share is its last share as a canary, or 0 if it never was one.
 	share                  float64
 	wasAlone, isRolledBack bool
 	// stopped is when it last got more than requests through its tag. It is zero while it serves.
@@ -38,7 +38,8 @@ type deployed struct {
 }
 
 // history is a seeded sequence of rollouts of one service. It has only what its rows can tell apart: a rollout has at
-// least ten requests, a tag gets at most three in a phase, and a Revision that stops misses some dozens.
+// least ten requests, a tag gets at most three in a phase, a lowered share lasts for 30, a turn is much longer than
+// the draining before it, and a Revision that stops misses some dozens. Counts and shares are those of logged requests.
 type history struct {
 	random    *rand.Rand
 	interval  time.Duration
@@ -47,6 +48,8 @@ type history struct {
 	rows      rowset.Rows
 	// steps describes the history for the message of a test.
 	steps []string
+	// sampledRate is how many successes a logged one stands for. As in the agent, sampling spares the failures.
+	sampledRate int
 }
 
 func oneOf[T any](random *rand.Rand, values ...T) T {
@@ -56,6 +59,7 @@ func oneOf[T any](random *rand.Rand, values ...T) T {
 func newHistory(seed uint64) *history {
 	h := &history{random: rand.New(rand.NewPCG(seed, 203)), clock: start}
 	h.interval = oneOf(h.random, 10*time.Millisecond, 200*time.Millisecond, time.Second, time.Minute)
+	h.sampledRate = oneOf(h.random, 1, 1, 1, 4, 50)
 	serving := h.deploy(nil)
 	serving.failureRate, serving.latencyMS = 0, 100
 	for remaining := 1 + h.random.IntN(4); remaining > 0; remaining-- {
@@ -80,7 +84,7 @@ func newHistory(seed uint64) *history {
 func (h *history) deploy(baseline *deployed) *deployed {
 	r := &deployed{name: fmt.Sprintf("a-%d", len(h.revisions)+1), baseline: baseline}
 	r.failureRate, r.latencyMS = oneOf(h.random, 0, 0, 0, 0, 0.3, 1, 1), oneOf[int64](h.random, 100, 100, 100, 50, 200)
-	r.laterFailureRate = max(r.failureRate, oneOf(h.random, 0, 0, 0.4))
+	r.laterFailureRate = max(r.failureRate, oneOf(h.random, 0, 0, 0.4, 1))
 	h.revisions = append(h.revisions, r)
 	return r
 }
@@ -90,6 +94,10 @@ func (h *history) rollOut(candidate *deployed, isLast bool) *deployed {
 	baseline := candidate.baseline
 	if candidate.share = oneOf(h.random, 0, 0, 0, 0.1, 0.25, 0.5, 0.9); candidate.share > 0 {
 		h.split(baseline, candidate, candidate.share, oneOf(h.random, 0, 150)+h.length())
+		if lower := oneOf(h.random, 0.1, 0.25, 0.5); lower < candidate.share && h.random.IntN(2) == 0 {
+			candidate.share = lower
+			h.split(baseline, candidate, lower, 20+h.length())
+		}
 		switch ending := h.random.IntN(4); {
 		case ending == 0 && isLast:
 			return baseline
@@ -98,6 +106,7 @@ func (h *history) rollOut(candidate *deployed, isLast bool) *deployed {
 		}
 		candidate.failureRate = candidate.laterFailureRate
 	} else {
+		h.alternate(candidate, baseline, oneOf(h.random, 0, 0, 0, 1, 3, 15))
 		h.split(baseline, candidate, 0.5, h.draining())
 	}
 
@@ -113,6 +122,20 @@ func (h *history) rollOut(candidate *deployed, isLast bool) *deployed {
 	}
 	h.split(candidate, baseline, 0.5, h.draining())
 	return h.rollBack(candidate, baseline, int(50/cmp.Or(candidate.share, 0.5)))
+}
+
+// alternate switches all traffic to the candidate and back, several times.
+func (h *history) alternate(candidate, baseline *deployed, attempts int) {
+	shortest, drains := oneOf(h.random, 10, 20, 30, 60), h.random.IntN(2) == 0
+	for next, previous, turn := candidate, baseline, 0; turn < 2*attempts; next, previous, turn = previous, next, turn+1 {
+		requests := shortest + h.random.IntN(10)
+		if drains {
+			draining := h.draining()
+			h.split(previous, next, 0.5, draining)
+			requests += 4 * draining
+		}
+		h.serveAlone(next, requests, nil)
+	}
 }
 
 func (h *history) rollBack(candidate, target *deployed, minRequests int) *deployed {
@@ -172,7 +195,7 @@ func (h *history) split(previous, next *deployed, share float64, requests int) {
 
 func (h *history) send(r *deployed) {
 	h.clock = h.clock.Add(time.Duration(h.random.ExpFloat64()*float64(h.interval)) + time.Microsecond)
-	isFailed := h.random.Float64() < r.failureRate
+	isFailed := h.random.Float64()*(r.failureRate+(1-r.failureRate)/float64(h.sampledRate)) < r.failureRate
 	h.rows = append(h.rows, &table.Exchange{
 		Time: table.NewTimestamp(h.clock), Namespace: "ns", Service: "a", Revision: r.name,
 		Failed: &isFailed, DurationMS: new(r.latencyMS + h.random.Int64N(20)),
@@ -180,6 +203,8 @@ func (h *history) send(r *deployed) {
 	r.requests++
 	if isFailed {
 		r.failures++
+	} else if h.sampledRate > 1 {
+		h.rows[len(h.rows)-1].SampledRate = new(int64(h.sampledRate))
 	}
 }
 

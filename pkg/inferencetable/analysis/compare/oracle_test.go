@@ -33,7 +33,8 @@ func TestComparisonsFollowTheHistory(t *testing.T) {
 		}
 		check := func(pair Pair, broken []string) {
 			for _, promise := range broken {
-				t.Errorf("seed %d: %s\n%s %s\nevery %s: %s", seed, promise, pair.Summary, pair.Period, h.interval, h.steps)
+				t.Errorf("seed %d: %s\n%s %s\nevery %s, 1 in %d: %s",
+					seed, promise, pair.Summary, pair.Period, h.interval, h.sampledRate, h.steps)
 			}
 		}
 		for _, pair := range c.Pairs {
@@ -95,8 +96,18 @@ func (h *history) checkPair(pair Pair) (broken []string) {
 	count := func(r *deployed, filter table.Filter) int {
 		return len(querier.matching(filter.With(revisionField, r.name)))
 	}
+	estimate := func(r *deployed, filter table.Filter) (requests int) {
+		for _, x := range querier.matching(filter.With(revisionField, r.name)) {
+			if *x.Failed {
+				requests++
+			} else {
+				requests += h.sampledRate
+			}
+		}
+		return requests
+	}
 	period, shown := table.Filter{Since: pair.Period.Since, Until: pair.Period.Until}, pair.Measures[0]
-	expect(int(*shown.Baseline) == count(baseline, period) && int(*shown.Candidate) == count(candidate, period),
+	expect(int(*shown.Baseline) == estimate(baseline, period) && int(*shown.Candidate) == estimate(candidate, period),
 		"the counts are not those of the period")
 	expect(*shown.Baseline > 0 || pair.Verdict == TooFewRequests, "the baseline is shown without requests")
 	expect(*shown.Baseline > 0 || !candidate.wasAlone, "the baseline of a switch is shown without requests")
@@ -105,6 +116,9 @@ func (h *history) checkPair(pair Pair) (broken []string) {
 	if later := count(candidate, table.Filter{Since: period.Until}); later >= 10+candidate.tagged && candidate.wasAlone {
 		expect(pair.Label(NoDifference) != string(NoDifference), "a badge omits %d later requests", later)
 		expect(!passes || strings.Contains(pair.Summary, "does not cover"), "the summary omits %d later requests", later)
+		succeeded := func(x *table.Exchange) bool { return !*x.Failed }
+		rows := querier.matching(table.Filter{Since: period.Until}.With(revisionField, candidate.name))
+		expect(pair.RuledOut == "" || slices.ContainsFunc(rows, succeeded), "it fails all after its promotion, and passes")
 	}
 	if pair.Verdict == Silent {
 		expect(!h.revision(Side{Value: pair.silence.quiet}).stopped.IsZero(), "a Revision that serves is called silent")

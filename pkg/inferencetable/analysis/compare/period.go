@@ -90,15 +90,14 @@ func (c *Comparison) wholePeriod(m match) Period {
 }
 
 // isSwitch reports whether the traffic was switched between the sides, and not split: the candidate got most of its
-// requests in one run, or each side got most of its requests in long runs. A split can give long runs only to the side
-// with the larger share, and gives it many. pair is the result for the common period.
-func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, pair Pair) (bool, error) {
-	const longRun, maxRuns, maxRows = 30, 500, 10_000
+// requests in one run, or each side got most of its requests in turns. pair is the result for the common period.
+func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m match, pair Pair) (bool, error) {
+	const maxRuns, maxRows = 1000, 10_000
 
 	if pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minServedRequests {
 		return false, nil
 	}
-	query := table.Query{Filter: c.bothSides(pair), Projection: table.ShortColumns, Limit: maxRows}
+	query := table.Query{Filter: c.bothSides(m, pair.Period), Projection: table.ShortColumns, Limit: maxRows}
 	query.Filter.Engine = table.EngineEmbedded
 	// If the common period is too short for a verdict, as when pods drain, the time after it counts too.
 	if pair.Verdict == TooFewRequests {
@@ -110,42 +109,40 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, pair P
 	if err != nil {
 		return false, err
 	}
-	// runs has the lengths of the runs of the baseline and of the candidate.
-	var runs [2][]int
-	var previous [2]table.Timestamp
-	current := -1
+	runs := []int{0}
+	var previous table.Timestamp
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
 			return false, fmt.Errorf("read the order of the requests: %w", err)
 		}
-		side := 0
-		if candidate.Matches(x) {
-			side = 1
-		}
 		switch {
-		case len(runs[side]) == maxRuns:
+		case len(runs) == maxRuns:
 			return false, nil
-		case side != current:
-			runs[side] = append(runs[side], 1)
-		case x.Time != previous[side]: // Requests with the same time have no order.
-			runs[side][len(runs[side])-1]++
+		case candidate.Matches(x) != (len(runs)%2 == 0):
+			runs = append(runs, 1)
+		case x.Time != previous: // Requests with the same time have no order.
+			runs[len(runs)-1]++
 		}
-		current, previous[side] = side, x.Time
+		previous = x.Time
 	}
-	isOneRun := len(runs[0]) == 0 || isMostlyIn(runs[1], slices.Max(append(runs[1], minServedRequests)))
-	return isOneRun || (isMostlyIn(runs[0], longRun) && isMostlyIn(runs[1], longRun)), nil
+	return showsSwitch(runs), nil
 }
 
-// isMostlyIn reports whether most requests are in the runs that have at least some length.
-func isMostlyIn(runs []int, minLength int) bool {
-	balance := 0
-	for _, length := range runs {
-		if length < minLength {
-			length = -length
+// showsSwitch takes the lengths of the runs of the baseline and the candidate in alternation. A split gives many runs
+// of ten too, but only to the side with the larger share. So they are turns only if they change sides, or are long.
+func showsSwitch(runs []int) bool {
+	const longRun = 30
+	var all, inTurns, longest [2]int
+	lastTurn := -1
+	for i, length := range runs {
+		side := i % 2
+		all[side], longest[side] = all[side]+length, max(longest[side], length)
+		if length >= longRun || (length >= minServedRequests && side != lastTurn) {
+			inTurns[side], lastTurn = inTurns[side]+length, side
 		}
-		balance += length
 	}
-	return balance > 0
+	isOneRun := all[0] == 0 || (longest[1] >= minServedRequests && 2*longest[1] > all[1])
+	return isOneRun || (2*inTurns[0] > all[0] && 2*inTurns[1] > all[1])
 }
 
 func (c *Comparison) queryEnd() time.Time {
@@ -173,11 +170,11 @@ func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides
 	return nil
 }
 
-// bothSides returns the filter for the requests of both sides in a pair's period.
-func (c *Comparison) bothSides(pair Pair) table.Filter {
+// bothSides returns the filter for the requests of both sides in a period.
+func (c *Comparison) bothSides(m match, period Period) table.Filter {
 	field := usage.GroupField(c.Field)
-	filter := pair.Baseline.Filter.With(field, "")
-	for _, side := range []Side{pair.Baseline, pair.Candidate} {
+	filter := m.baseline.during(period).Filter.With(field, "")
+	for _, side := range []*Side{m.baseline, m.candidate} {
 		// Select only the sides that have requests. Adding an empty side could override a user's filter that excludes it.
 		if side.whole.Logged > 0 {
 			filter.Where[field] = append(filter.Where[field], side.Value)
@@ -186,24 +183,24 @@ func (c *Comparison) bothSides(pair Pair) table.Filter {
 	return filter
 }
 
-// readSamples reads both sides of a pair in one pass over the table.
+// readSamples reads both sides in one pass over the table.
 func (c *Comparison) readSamples(
-	ctx context.Context, querier table.Querier, pair Pair,
+	ctx context.Context, querier table.Querier, m match, period Period,
 ) (baseline, candidate *sample, err error) {
 	baseline, candidate = &sample{}, &sample{}
-	if pair.Period.IsEmpty() {
+	if period.IsEmpty() {
 		return baseline, candidate, nil
 	}
-	report, err := c.Report.Regroup(ctx, querier, c.bothSides(pair), slices.Concat(sampleFields, []string{c.Field}))
+	report, err := c.Report.Regroup(ctx, querier, c.bothSides(m, period), append(slices.Clip(sampleFields), c.Field))
 	if err != nil {
-		return nil, nil, fmt.Errorf("count the requests of the common period: %w", err)
+		return nil, nil, fmt.Errorf("count the requests of both sides: %w", err)
 	}
 	c.Report.Unreadable.Add(report.Unreadable...)
 	for _, row := range report.Rows {
 		switch row.Values[len(sampleFields)] {
-		case pair.Baseline.Value:
+		case m.baseline.Value:
 			baseline.add(row)
-		case pair.Candidate.Value:
+		case m.candidate.Value:
 			candidate.add(row)
 		}
 	}

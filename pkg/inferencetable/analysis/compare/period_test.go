@@ -143,6 +143,25 @@ func TestRepeatedSwitchesDoNotPass(t *testing.T) {
 	}
 }
 
+func TestShortTurnsDoNotPass(t *testing.T) {
+	for _, turn := range []int{10, 20} {
+		var phases []phase
+		for i := range 40 {
+			phases = append(phases, phase{turn + i*7%10, float64(i % 2)})
+		}
+		for _, failures := range []int{0, phases[len(phases)-1].requests} {
+			rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases...)
+			for _, x := range rows[len(rows)-failures:] {
+				x.Failed = new(true)
+			}
+			c := compareRevisions(t, rows, "a-1", "a-2")
+			if isWorse, err := c.Gate(); (!isWorse && err == nil) || !c.Pairs[0].Period.IsSequential {
+				t.Errorf("turns of at least %d, and %d failures at the end: got %q", turn, failures, c.Pairs[0].Summary)
+			}
+		}
+	}
+}
+
 func TestShortSwitchesWithDrainingPodsDoNotPass(t *testing.T) {
 	phases := slices.Repeat([]phase{{100, 0}, {30, 0.5}, {100, 1}, {30, 0.5}}, 5)
 	rows := roll(rand.New(rand.NewPCG(1, 2)), func(*table.Exchange) {}, phases[:len(phases)-1]...)
@@ -228,9 +247,29 @@ func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
 	rows := slices.Concat(steady("a-1", 300, 0, 300), steady("a-2", 300, 0, 300),
 		steady("a-2", 200, 300, 600), steady("a-2", 200, 300, 600, failed))
 	pair := compareRevisions(t, rows, "a-1", "a-2").Pairs[0]
-	const want = "With that time, its failure rate is 29 %"
+	const want = "in which its failure rate is 50 %"
 	if pair.Verdict != NoDifference || !strings.Contains(pair.Summary, want) || strings.Contains(pair.Summary, "pass") {
 		t.Errorf("got %q, want no difference, and %q", pair.Summary, want)
+	}
+}
+
+func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
+	for _, later := range []struct {
+		requests, failures int
+		passes             bool
+	}{{10, 10, false}, {400, 160, false}, {400, 1, true}} {
+		rows := slices.Concat(steady("a-1", 600, 0, 890), steady("a-2", 600, 0, 890),
+			steady("a-2", later.requests, 891, 900))
+		for _, x := range rows[len(rows)-later.failures:] {
+			x.Failed = new(true)
+		}
+		for _, names := range [][2]string{{}, {"a-1", "a-2"}} {
+			c := compareRevisions(t, rows, names[0], names[1])
+			isWorse, err := c.Gate()
+			if isWorse || (err == nil) != later.passes || (c.Pairs[0].RuledOut != "") != later.passes {
+				t.Errorf("%+v: got %q, %t and %v", later, c.Pairs[0].Summary, isWorse, err)
+			}
+		}
 	}
 }
 

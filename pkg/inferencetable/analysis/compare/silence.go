@@ -65,7 +65,8 @@ func (c *Comparison) checkSilence(ctx context.Context, querier table.Querier, m 
 	case pair.silence.quiet != m.baseline.Value || !c.isOrdered(*pair) || m.baseline.whole.Logged == 0:
 		pair.Verdict = Silent
 	case c.hasFallenQuiet(m.candidate): // The baseline was retired, as after any promotion.
-		pair.quietSince = m.candidate.lastRequest.In(c.Report.Zone())
+		pair.doubt = fmt.Sprintf("%q has stopped after its baseline, at %s: check that its pods are ready and get traffic",
+			m.candidate.Value, format.Time(m.candidate.lastRequest.In(c.Report.Zone())))
 	}
 	return err
 }
