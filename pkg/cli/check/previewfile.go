@@ -19,6 +19,7 @@ import (
 	"golang.org/x/text/transform"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"knative.dev/pkg/apis"
 	kjson "sigs.k8s.io/json"
@@ -38,6 +39,7 @@ type FileBinding struct {
 // ReadBindings returns the bindings among the manifests in a file, of which there must be one. namespace is the default
 // for a LoggerBinding. As with kubectl apply, a later binding replaces an earlier one of its name.
 func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ error) {
+	seen := map[types.NamespacedName]bool{}
 	add := func(item runtime.Object) error {
 		object := item.(*unstructured.Unstructured)
 		kind, group := object.GetKind(), bindingsv1beta1.SchemeGroupVersion.Group
@@ -48,7 +50,11 @@ func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ erro
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", kind, object.GetName(), err)
 		}
-		found = append(slices.DeleteFunc(found, func(other FileBinding) bool { return b.Is(other.Binding) }), b)
+		name := types.NamespacedName{Namespace: b.Namespace, Name: b.Name}
+		if seen[name] {
+			found = slices.DeleteFunc(found, func(other FileBinding) bool { return b.Is(other.Binding) })
+		}
+		found, seen[name] = append(found, b), true
 		return nil
 	}
 

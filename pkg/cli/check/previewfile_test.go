@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package check_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -44,5 +45,23 @@ func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
 	_, err = check.ReadBindings(strings.NewReader(named(block, "a")+named(block, "b")), "demo")
 	if err == nil || !strings.Contains(err.Error(), "---") {
 		t.Errorf("without a separator: got the error %v, want one that asks for it", err)
+	}
+}
+
+// BenchmarkReadBindings reads a file with a binding for each of many services, as a GitOps repository renders it.
+func BenchmarkReadBindings(b *testing.B) {
+	for _, count := range []int{500, 8000} {
+		var file strings.Builder
+		for i := range count {
+			fmt.Fprintf(&file, `{"apiVersion": "bindings.sidenote.dev/v1beta1", "kind": "LoggerBinding", `+
+				`"metadata": {"namespace": "team-%d", "name": "model-%d"}, "spec": {"logger": {}}}`+"\n", i/20, i)
+		}
+		b.Run(fmt.Sprint(count, " bindings"), func(b *testing.B) {
+			for b.Loop() {
+				if found, err := check.ReadBindings(strings.NewReader(file.String()), "demo"); len(found) != count {
+					b.Fatalf("got %d bindings and the error %v", len(found), err)
+				}
+			}
+		})
 	}
 }

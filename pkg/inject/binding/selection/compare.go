@@ -42,8 +42,9 @@ type Change struct {
 
 // Comparison finds what storing some bindings would change. It compares each distinct set of bindings once.
 type Comparison struct {
-	config   *config.Config
-	proposed []Binding
+	config *config.Config
+	// proposed has the bindings by their namespace, which is empty for a ClusterLoggerBinding.
+	proposed map[string][]Binding
 	// after has each namespace with the proposed bindings.
 	after   map[string]Namespace
 	changes map[string]Change
@@ -51,7 +52,11 @@ type Comparison struct {
 
 // NewComparison returns the Comparison for bindings that are new, or that replace those with their names.
 func NewComparison(cfg *config.Config, proposed ...Binding) *Comparison {
-	return &Comparison{config: cfg, proposed: proposed, after: map[string]Namespace{}, changes: map[string]Change{}}
+	byNamespace := map[string][]Binding{}
+	for _, b := range proposed {
+		byNamespace[b.Namespace] = append(byNamespace[b.Namespace], b)
+	}
+	return &Comparison{config: cfg, proposed: byNamespace, after: map[string]Namespace{}, changes: map[string]Change{}}
 }
 
 // Compare returns the Change of a Knative Service, or of each component with a logger of one of Sidenote's
@@ -60,8 +65,9 @@ func (c *Comparison) Compare(before Namespace, model metav1.Object) map[string]C
 	namespace := model.GetNamespace()
 	after, isKnown := c.after[namespace]
 	if !isKnown && before.object != nil {
-		kept := before.filter(func(b Binding) bool { return !slices.ContainsFunc(c.proposed, b.Is) })
-		after = NewNamespace(before.object, append(kept, c.proposed...), c.config.Logger.DefaultSink.Ref)
+		proposed := slices.Concat(c.proposed[""], c.proposed[namespace])
+		kept := before.filter(func(b Binding) bool { return !slices.ContainsFunc(proposed, b.Is) })
+		after = NewNamespace(before.object, append(kept, proposed...), c.config.Logger.DefaultSink.Ref)
 		c.after[namespace] = after
 	}
 
