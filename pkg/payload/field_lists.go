@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -53,6 +54,9 @@ func (r *listReader) read(value gjson.Result, steps []string) bool {
 	switch {
 	case len(steps) == 0, value.Str == Mask: // Redaction can replace a whole list or object.
 		return r.add(value)
+	case len(steps) == 1 && steps[0] == Wildcard && isVector(value.Raw):
+		r.values = jsonview.AppendCompact(append(r.values, ','), value.Raw[1:len(value.Raw)-1])
+		return len(r.values) <= maxListBytes
 	case steps[0] == Wildcard:
 		for _, element := range jsonview.Elements(value) {
 			if !r.read(element, steps[1:]) {
@@ -72,6 +76,14 @@ func (r *listReader) read(value gjson.Result, steps []string) bool {
 	return hasEnded && !mayBeEmptied
 }
 
+// isVector reports whether a text is a whole list of only numbers and booleans, and is not empty. Such a list is copied
+// at once, because gjson would convert each number.
+func isVector(text string) bool {
+	inner, isList := strings.CutPrefix(text, "[")
+	return isList && len(text) <= maxListBytes && strings.HasSuffix(inner, "]") && !strings.ContainsAny(inner, `"[{n`) &&
+		strings.TrimSpace(inner) != "]" && gjson.Valid(text)
+}
+
 func (r *listReader) add(value gjson.Result) bool {
 	isShortened := r.isPartial && value.Str == jsonview.Ellipsis
 	switch {
@@ -85,16 +97,35 @@ func (r *listReader) add(value gjson.Result) bool {
 	return len(r.values) <= maxListBytes
 }
 
+// listedValues yields the JSON of the scalars in a result of readList. It leaves out the repeats of strings while it
+// has seen only a few, because a batch has few labels for many inputs.
+func listedValues(list string) iter.Seq[string] {
+	const maxLabels = 64
+	return func(yield func(string) bool) {
+		labels := map[string]bool{}
+		for value := range jsonview.Scalars(list) {
+			if value[0] == '"' && len(labels) < maxLabels {
+				if labels[value] {
+					continue
+				}
+				labels[value] = true
+			}
+			if !yield(value) {
+				return
+			}
+		}
+	}
+}
+
 // AnyValue reports whether any of the scalars in an entry of [FieldValues] meets a condition.
 func AnyValue(path, field string, isMet func(value string) bool) bool {
 	if !HasWildcard(path) {
 		return isMet(field)
 	}
 	previous := ""
-	for _, element := range jsonview.Elements(gjson.Parse(field)) {
-		value := element.Raw
-		if element.Type == gjson.String {
-			value = element.Str
+	for value := range listedValues(field) {
+		if value[0] == '"' {
+			value = gjson.Parse(value).Str
 		}
 		if value != previous && isMet(value) {
 			return true
@@ -113,13 +144,17 @@ func Summarize(path, field string) (summary string, ok bool) {
 	}
 	var greatest gjson.Result
 	texts := map[string]bool{}
-	for i, element := range jsonview.Elements(gjson.Parse(field)) {
+	for value := range listedValues(field) {
+		element, isFirst := gjson.Parse(value), !greatest.Exists()
 		hasOtherType := element.Type != greatest.Type && (!element.IsBool() || !greatest.IsBool())
-		if (i > 0 && hasOtherType) || element.Raw == "NaN" || len(texts) > jsonview.MaxLabelBytes {
+		if (!isFirst && hasOtherType) || element.Raw == "NaN" || len(texts) > jsonview.MaxLabelBytes {
 			return "", false
 		}
-		if i == 0 || element.Num > greatest.Num || element.Type == gjson.True {
+		if isFirst || element.Num > greatest.Num || element.Type == gjson.True {
 			greatest = element
+		}
+		if element.Str == "" {
+			continue
 		}
 		if text := OneLine(element.Str); text != "" {
 			texts[text] = true

@@ -8,6 +8,7 @@ package payload_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -123,5 +124,60 @@ func TestMergeKeepsEveryFinding(t *testing.T) {
 				t.Fatalf("%s: got %s, want %v in %s", path, got, want, merged)
 			}
 		}
+	}
+}
+
+// A list of numbers or booleans is copied at once, and repeats are skipped. Neither may change a result.
+func TestListIsReadAsItsElementsAre(t *testing.T) {
+	kinds := [][]string{
+		{"0", "-1.5", "2e3", "0.25", "null"}, {"true", "false", "false"},
+		{`"a"`, `"b,c"`, `"\\"`, `"\",1"`, `""`, `"]"`, `"true"`}, {"1", "true", `"1"`},
+	}
+	random := rand.New(rand.NewPCG(5, 6))
+	for range 2000 {
+		kind := kinds[random.IntN(len(kinds))]
+		var elements, objects []string
+		want := map[string]bool{}
+		for range random.IntN(6) {
+			element := kind[random.IntN(len(kind))]
+			elements, objects = append(elements, element), append(objects, `{"v":`+element+`}`)
+			if text := element; element != "null" && element != `""` {
+				_ = json.Unmarshal([]byte(element), &text) // Only a string changes it.
+				want[text] = true
+			}
+		}
+		space := []string{"", " ", "\n\t"}[random.IntN(3)]
+		list := space + strings.Join(elements, ","+space) + space
+		body := `{"a":[` + list + `],"b":[` + strings.Join(objects, ",") + `]}`
+		values := payload.ReadFields([]byte(body), []string{"a.*", "b.*.v"})
+		if len(values) != 2 || values["a.*"] != values["b.*.v"] {
+			t.Fatalf("got %q for %s, want two equal lists", values, body)
+		}
+		got := map[string]bool{}
+		payload.AnyValue("a.*", values["a.*"], func(value string) bool {
+			got[value] = true
+			delete(got, "") // No condition is about an empty string.
+			return false
+		})
+		if !maps.Equal(got, want) {
+			t.Fatalf("got %v for %s, want %v", got, body, want)
+		}
+	}
+}
+
+func BenchmarkSummarizeList(b *testing.B) {
+	random := rand.New(rand.NewPCG(7, 8))
+	scores, labels := make([]float64, 10_000), make([]string, 10_000)
+	for i := range scores {
+		scores[i], labels[i] = random.Float64(), []string{"safe", "unsafe", "spam"}[random.IntN(3)]
+	}
+	body, _ := json.Marshal(map[string]any{"scores": scores, "labels": labels})
+	for _, path := range []string{"scores.*", "labels.*"} {
+		b.Run(path, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				summarize(payload.ReadValidFields(body, []string{path}), path)
+			}
+		})
 	}
 }

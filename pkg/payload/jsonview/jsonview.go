@@ -55,6 +55,25 @@ func Elements(value gjson.Result) iter.Seq2[int, gjson.Result] {
 	}
 }
 
+// Scalars yields the JSON of each element of a list that has only scalars, and no white space between them. Unlike
+// Elements, it converts no number.
+func Scalars(list string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for start, last := 1, len(list)-1; start < last; {
+			end := last
+			if list[start] == '"' {
+				end = min(closingQuote(list, start)+1, last)
+			} else if size := strings.IndexByte(list[start:], ','); size > 0 {
+				end = start + size
+			}
+			if !yield(list[start:end]) {
+				return
+			}
+			start = end + 1
+		}
+	}
+}
+
 // FirstKey returns the name of the first field of an object, without reading its value.
 func FirstKey(data []byte) string {
 	rest, isObject := strings.CutPrefix(strings.TrimLeft(View(data), LeadingSpace), "{")
