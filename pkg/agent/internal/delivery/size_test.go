@@ -117,7 +117,8 @@ func TestLargeBodyThatKeepsGettingServerErrors(t *testing.T) {
 	}
 }
 
-// A small event has failed in an outage. It shows that the size is not to blame only while it can still be retried.
+// A small event has failed in an outage. It shows that the size is not to blame while it can still be retried,
+// and after it has used up its retries.
 func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 	failOver := func(s *scheduler, e *entry) { s.markDelivered(e.failedAt, s.beginFailover(e.failedAt, e)) }
 	for name, test := range map[string]struct {
@@ -127,6 +128,10 @@ func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 		"it waits":           {(*scheduler).putBack, formWhole},
 		"it is lost":         {func(s *scheduler, e *entry) { s.markLost(e, event.LostRetries) }, formShortened},
 		"it has failed over": {failOver, formShortened},
+		"it is a dead letter": {func(s *scheduler, e *entry) {
+			e.state = stateDeadLetter
+			s.markDelivered(e.failedAt, e)
+		}, formWhole},
 	} {
 		s, now := newDefaultScheduler(), simulationStart
 		unavailable := sendResult{status: http.StatusServiceUnavailable}
