@@ -95,6 +95,9 @@ func (s *scheduler) finishReduction(e *entry, reduced *event.Event) {
 	if e.state == stateDeadLetter { // Its sink is down, and the smaller form may pass the other.
 		e.attempt, e.progress = attempt{}, progress{}
 	}
+	if !e.restoredAt.IsZero() {
+		s.spoolSteps++ // A round of the spooler since makeRoom has not seen the event.
+	}
 	s.replaceWithReduced(e, reduced)
 	s.putBack(e)
 }

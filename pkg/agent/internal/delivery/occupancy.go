@@ -74,7 +74,7 @@ func (k shelfKey) class() eventClass {
 func (s *scheduler) remediesFor(now time.Time, c eventClass) (allowed [remedyCount]bool) {
 	// With delivery.retry and a dead letter sink, the owner wants whole events at one of the two sinks.
 	mayLoseData := s.sinkQueue.policy.maxAge == noMaxAge
-	// A full spool needs neither this remedy nor shortening, because it leaves the whole buffer to new events.
+	// A full spool needs neither this remedy nor shortening, because new events can still wait in the buffer.
 	allowed[dropAnyBody] = c.isWaiting && c.room == roomBuffer && c.canDropBody && mayLoseData
 	if !c.isWaiting || c.goesToDeadLetterSink {
 		return allowed
@@ -109,9 +109,10 @@ func (s *scheduler) measure(now time.Time, r room) occupancy {
 		switch {
 		case c.goesToDeadLetterSink && s.mayTryDeadLetterSink(now, c.lane):
 			o.leaving += share
-			if s.deadLetterQueue.lane(c.lane).hangingCount > 0 {
-				o.stalled += share
+			if s.deadLetterQueue.lane(c.lane).hangingCount == 0 {
+				return [remedyCount]bool{} // Their room is already counted as free.
 			}
+			o.stalled += share
 		case c.canDropBody:
 			o.bodies += share
 		case event.KindOf(c.lane).IsBilled:
