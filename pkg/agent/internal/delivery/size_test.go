@@ -158,6 +158,29 @@ func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 	}
 }
 
+func TestDeadLetterThatLosesItsBodyToABanReturnsToTheSink(t *testing.T) {
+	rejection := sendResult{status: http.StatusBadRequest}
+	for size, want := range map[int]state{100 << 10: statePending, minReducibleBytes: stateReleased} {
+		s, now := newDeadLetterScheduler(), simulationStart
+		e := addEvent(s, now, cloudevent.TypeRequest, size)
+		s.finishAttempt(now, s.startAttempt(now), rejection)
+
+		bare, _ := event.OmitData(s.startAttempt(now).event, event.OmittedPolicy)
+		s.applyRestriction(now, e, event.Restricted{Event: bare, Omitted: event.OmittedPolicy})
+		if s.finishAttempt(now, e, rejection); e.state != want {
+			t.Errorf("%d bytes: after both sinks have rejected it, the event is %s, want it %s", size, e.state, want)
+		}
+		for range 2 {
+			if next := s.startAttempt(now); next != nil {
+				s.finishAttempt(now, next, rejection)
+			}
+		}
+		if lost := s.stats.Lost[event.LostRejected]; lost != 1 {
+			t.Errorf("%d bytes: got %d lost events after further rejections, want 1", size, lost)
+		}
+	}
+}
+
 // The 20 s of server errors begin with the first one, however old the event is and however often it is spooled.
 func TestSpoolKeepsTheTimeOfTheFirstServerError(t *testing.T) {
 	for _, status := range []int{http.StatusInternalServerError, http.StatusGatewayTimeout} {
