@@ -398,8 +398,8 @@ func (c *Comparison) newPair(
 		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline's last request, in which its "+
 			"failure rate is %s, and its median latency %s.",
 			usage.FailureRate.Describe(alone.totals), usage.MedianLatency.Describe(alone.totals))
-		if pair.Verdict != Worse && evaluateFailures(pair.Baseline.compared, alone, earlyStrictness) == Worse {
-			pair.doubt = fmt.Sprintf("%q failed more once it served alone: look for an outage or roll back", m.candidate.Value)
+		if pair.Verdict != Worse && succeedsLess(pair.Baseline.compared, alone) {
+			pair.doubt = fmt.Sprintf("%q succeeded less once it served alone: find the cause or roll back", m.candidate.Value)
 		}
 	}
 	if pair.doubt != "" {

@@ -301,6 +301,16 @@ func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 	return verdict
 }
 
+// succeedsLess reports whether a candidate has no success, or is worse in one of the rates.
+func succeedsLess(baseline, candidate *sample) bool {
+	for _, m := range measures {
+		if m.unit == Ratio && m.evaluate(baseline, candidate, earlyStrictness) == Worse {
+			return true
+		}
+	}
+	return candidate.succeeded.weight == 0
+}
+
 // meanCost returns the cost per successful request, or nil if the cost of any request is unknown.
 func meanCost(s *sample) *float64 {
 	if !s.totals.Cost.Valid || s.totals.WithoutPrice > 0 || s.totals.WithoutTokens > 0 {

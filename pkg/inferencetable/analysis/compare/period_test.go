@@ -254,14 +254,21 @@ func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
 }
 
 func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	cancelled := func(x *table.Exchange) { x.Failed, x.Cancelled = new(true), "before_output" }
+	open := func(x *table.Exchange) { x.Failed, x.DurationMS = nil, nil }
 	for _, later := range []struct {
 		requests, failures int
+		fail               func(*table.Exchange)
 		passes             bool
-	}{{10, 10, false}, {400, 160, false}, {400, 1, true}} {
+	}{
+		{10, 10, failed, false}, {400, 160, failed, false}, {400, 1, failed, true},
+		{400, 160, cancelled, false}, {400, 1, cancelled, true}, {400, 400, open, false}, {400, 20, open, true},
+	} {
 		rows := slices.Concat(steady("a-1", 600, 0, 890), steady("a-2", 600, 0, 890),
 			steady("a-2", later.requests, 891, 900))
 		for _, x := range rows[len(rows)-later.failures:] {
-			x.Failed = new(true)
+			later.fail(x)
 		}
 		for _, names := range [][2]string{{}, {"a-1", "a-2"}} {
 			c := compareRevisions(t, rows, names[0], names[1])
