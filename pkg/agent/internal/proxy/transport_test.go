@@ -7,9 +7,11 @@ package proxy_test
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -53,6 +55,25 @@ func TestUploadPassesAStalledOne(t *testing.T) {
 	_, _ = io.WriteString(client, strings.Repeat("a", size/4))
 	client.Close()
 	<-done
+}
+
+func TestOnlyValidTrailerNamesAreForwarded(t *testing.T) {
+	_, proxyURL := startProxy(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+	}), 1, zap.NewNop())
+	for name, isValid := range map[string]bool{"Digest": true, "Dig est": false} {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(proxyURL, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		_, _ = io.WriteString(conn, "POST / HTTP/1.1\r\nHost: m\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n"+
+			"Trailer: "+name+"\r\n\r\n1\r\nx\r\n0\r\n\r\n")
+		if response, _ := io.ReadAll(conn); strings.HasPrefix(string(response), "HTTP/1.1 200") != isValid {
+			t.Errorf("trailer %q: got the response %q, want the model's: %t", name, response, isValid)
+		}
+	}
 }
 
 // uvicorn keeps the connection alive after a refusal, and writes the header and the body separately.
