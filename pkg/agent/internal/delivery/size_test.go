@@ -181,6 +181,20 @@ func TestDeadLetterThatLosesItsBodyToABanReturnsToTheSink(t *testing.T) {
 	}
 }
 
+func TestShutdownOffersTheSinkADeadLetterThatABanHasChanged(t *testing.T) {
+	s, now := newDeadLetterScheduler(), simulationStart
+	e := addEvent(s, now, cloudevent.TypeRequest, 100<<10)
+	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusBadRequest})
+	bare, _ := event.OmitData(s.startAttempt(now).event, event.OmittedPolicy)
+	s.applyRestriction(now, e, event.Restricted{Event: bare, Omitted: event.OmittedPolicy})
+	s.finishAttempt(now, e, sendResult{status: http.StatusInternalServerError})
+
+	s.shutdown = shutdown{startedAt: now, isEnding: true}
+	if s.advanceShutdown(now.Add(shutdownEndDelay)); e.state != statePending {
+		t.Errorf("the event is %s, want it pending", e.state)
+	}
+}
+
 // The 20 s of server errors begin with the first one, however old the event is and however often it is spooled.
 func TestSpoolKeepsTheTimeOfTheFirstServerError(t *testing.T) {
 	for _, status := range []int{http.StatusInternalServerError, http.StatusGatewayTimeout} {
