@@ -399,7 +399,8 @@ func (c *Comparison) newPair(
 			"failure rate is %s, and its median latency %s.",
 			usage.FailureRate.Describe(alone.totals), usage.MedianLatency.Describe(alone.totals))
 		if pair.Verdict != Worse && succeedsLess(pair.Baseline.compared, alone) {
-			pair.doubt = fmt.Sprintf("%q succeeded less once it served alone: find the cause or roll back", m.candidate.Value)
+			pair.doubt = fmt.Sprintf("%q has no success or a worse rate since it serves alone: "+
+				"wait for its open requests, find the cause, or roll back", m.candidate.Value)
 		}
 	}
 	if pair.doubt != "" {

@@ -257,6 +257,8 @@ func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
 	failed := func(x *table.Exchange) { x.Failed = new(true) }
 	cancelled := func(x *table.Exchange) { x.Failed, x.Cancelled = new(true), "before_output" }
 	open := func(x *table.Exchange) { x.Failed, x.DurationMS = nil, nil }
+	finished := func(x *table.Exchange) { x.InferenceStatus = table.InferenceFinished }
+	cutOff := func(x *table.Exchange) { x.InferenceStatus = table.InferenceCutOff }
 	for _, later := range []struct {
 		requests, failures int
 		fail               func(*table.Exchange)
@@ -264,9 +266,10 @@ func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
 	}{
 		{10, 10, failed, false}, {400, 160, failed, false}, {400, 1, failed, true},
 		{400, 160, cancelled, false}, {400, 1, cancelled, true}, {400, 400, open, false}, {400, 20, open, true},
+		{400, 160, cutOff, false}, {400, 1, cutOff, true},
 	} {
-		rows := slices.Concat(steady("a-1", 600, 0, 890), steady("a-2", 600, 0, 890),
-			steady("a-2", later.requests, 891, 900))
+		rows := slices.Concat(steady("a-1", 600, 0, 890, finished), steady("a-2", 600, 0, 890, finished),
+			steady("a-2", later.requests, 891, 900, finished))
 		for _, x := range rows[len(rows)-later.failures:] {
 			later.fail(x)
 		}
