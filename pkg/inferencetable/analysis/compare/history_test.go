@@ -35,6 +35,8 @@ type deployed struct {
 	stopped          time.Time
 	requests, tagged int
 	failures         int
+	// run counts its latest consecutive requests, and longestRun the most that it has had.
+	run, longestRun int
 }
 
 // history is a seeded sequence of rollouts of one service. It has only what its rows can tell apart: a rollout has at
@@ -100,6 +102,9 @@ func (h *history) rollOut(candidate *deployed, isLast bool) *deployed {
 		}
 		switch ending := h.random.IntN(4); {
 		case ending == 0 && isLast:
+			if candidate.share > 0.5 { // The baseline's share was lowered too.
+				h.split(candidate, baseline, 1-candidate.share, 30)
+			}
 			return baseline
 		case ending <= 1:
 			return h.rollBack(candidate, baseline, int(50/candidate.share))
@@ -196,6 +201,11 @@ func (h *history) split(previous, next *deployed, share float64, requests int) {
 func (h *history) send(r *deployed) {
 	h.clock = h.clock.Add(time.Duration(h.random.ExpFloat64()*float64(h.interval)) + time.Microsecond)
 	isFailed := h.random.Float64()*(r.failureRate+(1-r.failureRate)/float64(h.sampledRate)) < r.failureRate
+	if len(h.rows) > 0 && h.rows[len(h.rows)-1].Revision != r.name {
+		r.run = 0
+	}
+	r.run++
+	r.longestRun = max(r.longestRun, r.run)
 	h.rows = append(h.rows, &table.Exchange{
 		Time: table.NewTimestamp(h.clock), Namespace: "ns", Service: "a", Revision: r.name,
 		Failed: &isFailed, DurationMS: new(r.latencyMS + h.random.Int64N(20)),

@@ -88,7 +88,10 @@ func (h *history) checkPair(pair Pair) (broken []string) {
 		expect(!passes, "it fails all requests, and passes")
 		expect(pair.Verdict == Worse || baseline.requests < 100 || baseline.failures > 0, "it fails all, and is not worse")
 	} else if isSplit := !candidate.wasAlone && candidate.share > 0 && candidate.share <= 0.5; isSplit {
-		expect(!pair.Period.IsSequential, "a canary is said to have run at another time")
+		// An earlier, larger share can give it long runs. If a request through its tag follows the rollback, the rows
+		// then show turns of both sides.
+		showsTurns := candidate.longestRun >= 30 && candidate.tagged > 0
+		expect(!pair.Period.IsSequential || showsTurns, "a canary is said to have run at another time")
 	}
 	expect(!passes || candidate.share > 0, "it passes without having been a canary")
 
