@@ -129,16 +129,23 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m matc
 }
 
 // showsSwitch takes the lengths of the runs of the baseline and the candidate in alternation. A split gives many runs
-// of ten too, but only to the side with the larger share. So they are turns only if they change sides, or are long.
+// of ten too, but only to the side with the larger share. So they are turns only if they go to the other side and
+// back, which a change of the shares does not cause.
 func showsSwitch(runs []int) bool {
-	const longRun = 30
 	var all, inTurns, longest [2]int
-	lastTurn := -1
+	var sidesOfTens []int
+	for i, length := range runs {
+		if length >= minServedRequests {
+			sidesOfTens = append(sidesOfTens, i%2)
+		}
+	}
+	const longRun = 30
+	goesAndReturns := len(slices.Compact(sidesOfTens)) >= 3
 	for i, length := range runs {
 		side := i % 2
 		all[side], longest[side] = all[side]+length, max(longest[side], length)
-		if length >= longRun || (length >= minServedRequests && side != lastTurn) {
-			inTurns[side], lastTurn = inTurns[side]+length, side
+		if length >= longRun || (length >= minServedRequests && goesAndReturns) {
+			inTurns[side] += length
 		}
 	}
 	isOneRun := all[0] == 0 || (longest[1] >= minServedRequests && 2*longest[1] > all[1])

@@ -253,6 +253,21 @@ func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
 	}
 }
 
+func TestShowsSwitch(t *testing.T) {
+	for name, test := range map[string]struct {
+		runs []int
+		want bool
+	}{
+		"draining pods divide a short turn": {[]int{1, 3, 1, 16, 12, 2, 1, 1, 11, 19}, true},
+		"the share falls from 90 to 10 %":   {[]int{14, 1, 12, 1, 15, 1, 1, 13, 1, 12, 1, 16}, false},
+		"the share rises from 10 to 90 %":   {[]int{1, 13, 1, 12, 1, 16, 14, 1, 12, 1, 15, 1}, false},
+	} {
+		if got := showsSwitch(test.runs); got != test.want {
+			t.Errorf("%s: got a switch: %t, want %t", name, got, test.want)
+		}
+	}
+}
+
 func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
 	failed := func(x *table.Exchange) { x.Failed = new(true) }
 	cancelled := func(x *table.Exchange) { x.Failed, x.Cancelled = new(true), "before_output" }
