@@ -352,8 +352,6 @@ func (c *Comparison) newPair(
 			pair.Verdict = TooFewRequests
 		}
 		pair.Baseline.compared = baseline
-		wentOn := m.baseline.lastRequest.Before(period.Until) && m.candidate.lastRequest.After(period.Until)
-		pair.omitsLater = wentOn && m.candidate.whole.Logged-candidate.totals.Logged >= minServedRequests
 		if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
 			c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate)
 		}
@@ -390,18 +388,8 @@ func (c *Comparison) newPair(
 		}
 	}
 	pair.Summary = c.summarize(pair)
-	if pair.omitsLater {
-		_, alone, err := c.readSamples(ctx, querier, m, Period{Since: pair.Period.Until, Until: c.queryEnd()})
-		if err != nil {
-			return Pair{}, err
-		}
-		pair.Summary += fmt.Sprintf(" This does not cover the time after the baseline's last request, in which its "+
-			"failure rate is %s, and its median latency %s.",
-			usage.FailureRate.Describe(alone.totals), usage.MedianLatency.Describe(alone.totals))
-		if pair.Verdict != Worse && succeedsLess(pair.Baseline.compared, alone) {
-			pair.doubt = fmt.Sprintf("%q has no success or a worse rate since it serves alone: "+
-				"wait for its open requests, find the cause, or roll back", m.candidate.Value)
-		}
+	if err := c.checkPromotion(ctx, querier, m, &pair); err != nil {
+		return Pair{}, err
 	}
 	if pair.doubt != "" {
 		pair.Summary += " " + pair.doubt + "."

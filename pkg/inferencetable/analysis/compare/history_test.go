@@ -31,6 +31,8 @@ type deployed struct {
 	// share is its last share as a canary, or 0 if it never was one.
 	share                  float64
 	wasAlone, isRolledBack bool
+	// isTaggedLater is true if it got requests through its tag after it had stopped.
+	isTaggedLater bool
 	// stopped is when it last got more than requests through its tag. It is zero while it serves.
 	stopped          time.Time
 	requests, tagged int
@@ -172,7 +174,7 @@ func (h *history) serveAlone(r *deployed, requests int, tagged *deployed) {
 	targets := slices.Repeat([]*deployed{r}, requests)
 	h.steps = append(h.steps, fmt.Sprintf("%s×%d", r.name, requests))
 	if tagged != nil {
-		tagged.tagged = 1 + h.random.IntN(3)
+		tagged.tagged, tagged.isTaggedLater = 1+h.random.IntN(3), !tagged.stopped.IsZero()
 		for range tagged.tagged {
 			targets = slices.Insert(targets, h.random.IntN(len(targets)), tagged)
 		}

@@ -291,24 +291,18 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 // because their outcome is unknown.
 func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
-	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
-
 	verdict := evaluateShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
-	ifAllFail := evaluateShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
+	ifAllFail := evaluateIfAllFail(baseline, candidate, strictness)
 	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
 		return TooFewRequests
 	}
 	return verdict
 }
 
-// succeedsLess reports whether a candidate has no success, or is worse in one of the rates.
-func succeedsLess(baseline, candidate *sample) bool {
-	for _, m := range measures {
-		if m.unit == Ratio && m.evaluate(baseline, candidate, earlyStrictness) == Worse {
-			return true
-		}
-	}
-	return candidate.succeeded.weight == 0
+// evaluateIfAllFail counts the unanswered requests as failures.
+func evaluateIfAllFail(baseline, candidate *sample, strictness float64) Verdict {
+	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
+	return evaluateShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
 }
 
 // meanCost returns the cost per successful request, or nil if the cost of any request is unknown.

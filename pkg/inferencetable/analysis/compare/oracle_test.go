@@ -90,7 +90,7 @@ func (h *history) checkPair(pair Pair) (broken []string) {
 	} else if isSplit := !candidate.wasAlone && candidate.share > 0 && candidate.share <= 0.5; isSplit {
 		// An earlier, larger share can give it long runs. If a request through its tag follows the rollback, the rows
 		// then show turns of both sides.
-		showsTurns := candidate.longestRun >= 30 && candidate.tagged > 0
+		showsTurns := candidate.longestRun >= 30 && candidate.isTaggedLater
 		expect(!pair.Period.IsSequential || showsTurns, "a canary is said to have run at another time")
 	}
 	expect(!passes || candidate.share > 0, "it passes without having been a canary")

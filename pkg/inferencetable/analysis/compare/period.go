@@ -69,9 +69,8 @@ func (s Side) during(period Period) Side {
 
 // choosePeriod returns the time range in which to compare the two sides. findSpans must have run for both.
 func (c *Comparison) choosePeriod(m match) Period {
-	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
 	since := slices.MaxFunc([]time.Time{m.baseline.firstRequest, m.candidate.firstRequest}, time.Time.Compare)
-	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
+	until := c.answeredUntil(m)
 	firstStop := slices.MinFunc([]time.Time{m.baseline.lastRequest, m.candidate.lastRequest}, time.Time.Compare)
 	wentOn := m.baseline.lastRequest.Sub(m.candidate.lastRequest).Abs() > sameMoment
 	if wentOn && !firstStop.Before(since) && firstStop.Before(until) {
@@ -81,6 +80,12 @@ func (c *Comparison) choosePeriod(m match) Period {
 		since = until
 	}
 	return Period{Since: since.In(c.Report.Zone()), Until: until.In(c.Report.Zone())}
+}
+
+// answeredUntil returns the time before which each request has had time to get its response.
+func (c *Comparison) answeredUntil(m match) time.Time {
+	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
+	return slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
 }
 
 // wholePeriod returns the period that has all requests of both sides.
@@ -117,7 +122,7 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m matc
 		}
 		switch {
 		case len(runs) == maxRuns:
-			return false, nil
+			return showsSwitch(runs), nil
 		case candidate.Matches(x) != (len(runs)%2 == 0):
 			runs = append(runs, 1)
 		case x.Time != previous: // Requests with the same time have no order.
@@ -130,7 +135,7 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m matc
 
 // showsSwitch takes the lengths of the runs of the baseline and the candidate in alternation. A split gives many runs
 // of ten too, but only to the side with the larger share. So they are turns only if they go to the other side and
-// back, which a change of the shares does not cause.
+// back, which a single change of the shares does not cause.
 func showsSwitch(runs []int) bool {
 	var all, inTurns, longest [2]int
 	var sidesOfTens []int

@@ -280,7 +280,8 @@ func TestCanaryThatFailsAfterItsPromotionDoesNotPass(t *testing.T) {
 		passes             bool
 	}{
 		{10, 10, failed, false}, {400, 160, failed, false}, {400, 1, failed, true},
-		{400, 160, cancelled, false}, {400, 1, cancelled, true}, {400, 400, open, false}, {400, 20, open, true},
+		{9, 9, failed, false}, {1, 1, open, true}, {400, 160, cancelled, false}, {400, 1, cancelled, true},
+		{400, 400, open, false}, {400, 399, open, false}, {400, 2, open, true},
 		{400, 160, cutOff, false}, {400, 1, cutOff, true},
 	} {
 		rows := slices.Concat(steady("a-1", 600, 0, 890, finished), steady("a-2", 600, 0, 890, finished),
