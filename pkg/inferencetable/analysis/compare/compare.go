@@ -361,7 +361,7 @@ func (c *Comparison) newPair(
 	if err != nil {
 		return Pair{}, err
 	}
-	isSwitch, err := c.isSwitch(ctx, querier, m, pair)
+	isSwitch, err := c.isSwitch(ctx, querier, m, &pair)
 	if err != nil {
 		return Pair{}, err
 	}

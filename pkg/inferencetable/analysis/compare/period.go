@@ -96,8 +96,9 @@ func (c *Comparison) wholePeriod(m match) Period {
 
 // isSwitch reports whether the traffic was switched between the sides, and not split: the candidate got most of its
 // requests in one run, or each side got most of its requests in turns. pair is the result for the common period.
-func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m match, pair Pair) (bool, error) {
-	const maxRuns, maxRows = 1000, 10_000
+// It keeps a pass only if the requests have changed sides more often than draining pods and tags can cause.
+func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m match, pair *Pair) (bool, error) {
+	const minRuns, maxRuns, maxRows = 25, 1000, 10_000
 
 	if pair.Baseline.whole.Logged == 0 || pair.Candidate.whole.Logged < minServedRequests {
 		return false, nil
@@ -114,7 +115,7 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m matc
 	if err != nil {
 		return false, err
 	}
-	runs := []int{0}
+	runs, ties := []int{0}, 0
 	var previous table.Timestamp
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
@@ -127,30 +128,28 @@ func (c *Comparison) isSwitch(ctx context.Context, querier table.Querier, m matc
 			runs = append(runs, 1)
 		case x.Time != previous: // Requests with the same time have no order.
 			runs[len(runs)-1]++
+		default:
+			ties++
 		}
 		previous = x.Time
+	}
+	if pair.Verdict != Worse && len(runs)+ties < minRuns {
+		pair.Verdict = TooFewRequests
 	}
 	return showsSwitch(runs), nil
 }
 
 // showsSwitch takes the lengths of the runs of the baseline and the candidate in alternation. A split gives many runs
-// of ten too, but only to the side with the larger share. So they are turns only if they go to the other side and
-// back, which a single change of the shares does not cause.
+// of ten too, but only to the side with the larger share. So they are turns only if they change sides, or are long.
 func showsSwitch(runs []int) bool {
-	var all, inTurns, longest [2]int
-	var sidesOfTens []int
-	for i, length := range runs {
-		if length >= minServedRequests {
-			sidesOfTens = append(sidesOfTens, i%2)
-		}
-	}
 	const longRun = 30
-	goesAndReturns := len(slices.Compact(sidesOfTens)) >= 3
+	var all, inTurns, longest [2]int
+	lastTurn := -1
 	for i, length := range runs {
 		side := i % 2
 		all[side], longest[side] = all[side]+length, max(longest[side], length)
-		if length >= longRun || (length >= minServedRequests && goesAndReturns) {
-			inTurns[side] += length
+		if length >= longRun || (length >= minServedRequests && side != lastTurn) {
+			inTurns[side], lastTurn = inTurns[side]+length, side
 		}
 	}
 	isOneRun := all[0] == 0 || (longest[1] >= minServedRequests && 2*longest[1] > all[1])

@@ -253,17 +253,14 @@ func TestSummaryDescribesTheTimeAfterAPromotion(t *testing.T) {
 	}
 }
 
-func TestShowsSwitch(t *testing.T) {
-	for name, test := range map[string]struct {
-		runs []int
-		want bool
-	}{
-		"draining pods divide a short turn": {[]int{1, 3, 1, 16, 12, 2, 1, 1, 11, 19}, true},
-		"the share falls from 90 to 10 %":   {[]int{14, 1, 12, 1, 15, 1, 1, 13, 1, 12, 1, 16}, false},
-		"the share rises from 10 to 90 %":   {[]int{1, 13, 1, 12, 1, 16, 14, 1, 12, 1, 15, 1}, false},
-	} {
-		if got := showsSwitch(test.runs); got != test.want {
-			t.Errorf("%s: got a switch: %t, want %t", name, got, test.want)
+// In these histories, draining pods or a tag interrupt the turns, and sampling lets a few rows rule out a regression.
+func TestInterruptedSwitchDoesNotPass(t *testing.T) {
+	for _, seed := range []uint64{9900442, 9920352} {
+		h := newHistory(seed)
+		pairs := h.compare(t, "", "").Pairs
+		isSwitched := func(pair Pair) bool { return pair.Candidate.Value == "a-2" }
+		if pair := pairs[slices.IndexFunc(pairs, isSwitched)]; pair.Verdict != TooFewRequests {
+			t.Errorf("%s: got %q, want too few requests", h.steps, pair.Summary)
 		}
 	}
 }
