@@ -14,7 +14,7 @@ import (
 )
 
 // development is the version of a build that is no release. It names the newest release of CHANGELOG.md.
-const development = "v0.6.0-dev"
+const development = "v0.7.0-dev"
 
 // commit is set with -ldflags by make quickstart, which builds without Go's own record of the repository.
 var commit string
