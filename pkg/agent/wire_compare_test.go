@@ -266,7 +266,7 @@ func (x randomExchange) playPausedUpload(head string, upload wireBody) bool {
 	}
 	x.modelReads(upload.firstSize)
 
-	switch x.IntN(12) {
+	switch x.IntN(15) {
 	case 0: // The client leaves.
 	case 1:
 		x.model.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n")
@@ -280,9 +280,15 @@ func (x randomExchange) playPausedUpload(head string, upload wireBody) bool {
 		x.clientReadsHead()
 	case 3:
 		x.model.Close()
-		time.Sleep(50 * time.Millisecond) // Nothing shows when the sidecar has noticed.
+		time.Sleep(50 * time.Millisecond) // Nothing shows when a sidecar before 0.7 has noticed.
 		x.client.send(upload.second)
 		x.readsToEnd("client", x.client)
+	case 4, 5, 6:
+		x.respondEarly(x.pick(earlyResponses...))
+		x.client.send(upload.second)
+		x.modelReads(-1)
+		x.clientReadsHead()
+		x.clientReads(-1)
 	default:
 		x.client.send(upload.second)
 		return true

@@ -226,6 +226,13 @@ func (s *wireSession) modelReadsHead() string {
 	return s.note("model", fmt.Sprint(number, " ", head))
 }
 
+// respondEarly sends a response during an upload, and gives the sidecar time to read it. Nothing shows when it has,
+// because the client may get the response only after the upload.
+func (s *wireSession) respondEarly(response string) {
+	s.model.send(response)
+	time.Sleep(5 * time.Millisecond)
+}
+
 func (s *wireSession) clientReadsHead() string {
 	head := s.client.peekHead()
 	if s.response, _ = http.ReadResponse(s.client.reader, s.request); s.response == nil {

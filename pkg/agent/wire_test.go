@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const (
@@ -176,7 +174,7 @@ var wireRules = []wireRule{
 
 func TestRulesOfTheWire(t *testing.T) {
 	for _, hasTLS := range []bool{false, true} {
-		w := startWire(t, hasTLS, func(options ...agenttest.Option) *agenttest.Harness { return newHarness(t, options...) })
+		w := startWireInProcess(t, hasTLS)
 		for i, rule := range wireRules {
 			t.Run(fmt.Sprintf("%s, TLS %t", rule.name, hasTLS), func(t *testing.T) {
 				s := w.open(t, fmt.Sprint(i))

@@ -42,11 +42,10 @@ type requestBodyReader struct {
 	doneOnce sync.Once
 }
 
-// roundTrip sends request through next, and reports its body to observer. It replaces request.Body. If the request
-// fails before its body has been read, roundTrip waits for the rest, within maxPayloadBytes and requestGracePeriod.
-func roundTrip(next http.RoundTripper, request *http.Request, observer requestObserver) (*http.Response, error) {
+// observeBody replaces the body of a request by one that reports to observer. It returns nil if there is no body.
+func observeBody(request *http.Request, observer requestObserver) *requestBodyReader {
 	if request.Body == nil || request.Body == http.NoBody {
-		return next.RoundTrip(request)
+		return nil
 	}
 	body := &requestBodyReader{
 		ReadCloser: request.Body,
@@ -54,14 +53,20 @@ func roundTrip(next http.RoundTripper, request *http.Request, observer requestOb
 		done:       make(chan struct{}),
 	}
 	body.isWithheld.Store(request.Header.Get("Expect") != "")
-	defer body.stopWaiting()
 	request.Body = body
+	return body
+}
 
-	response, err := next.RoundTrip(request)
-	if err != nil || hasFailureHeaders(response) {
-		body.waitForRest()
+// afterRoundTrip must be called with the result of the request. If that has failed before its body has been read, it waits
+// for the rest, within maxPayloadBytes and requestGracePeriod. r may be nil.
+func (r *requestBodyReader) afterRoundTrip(response *http.Response, err error) {
+	if r == nil {
+		return
 	}
-	return response, err
+	if err != nil || hasFailureHeaders(response) {
+		r.waitForRest()
+	}
+	r.stopWaiting()
 }
 
 // hasFailureHeaders reports whether a response is a failure, as far as its status and headers tell.

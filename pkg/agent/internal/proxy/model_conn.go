@@ -81,9 +81,13 @@ func (c *modelConn) roundTrip(r *http.Request) (*http.Response, error) {
 		c.disown()
 		c.socket.isUpgraded.Store(true)
 		response.Body = upgradedConn{conn: c}
-	} else {
-		response.Body = &connBody{body: response.Body, response: response, conn: c, writer: writer, stopWatching: stopWatching}
+		return response, nil
 	}
+	// A response without a body ends with its header. A client that awaits "100 Continue" uploads only after that.
+	if response.Body == http.NoBody && writer.proceed == nil {
+		writer.awaitUpload(response)
+	}
+	response.Body = &connBody{body: response.Body, response: response, conn: c, writer: writer, stopWatching: stopWatching}
 	return response, nil
 }
 
@@ -152,6 +156,7 @@ func (b *connBody) Read(p []byte) (n int, _ error) {
 	n, b.err = b.body.Read(p)
 	switch r := b.response.Request; {
 	case errors.Is(b.err, io.EOF):
+		b.writer.awaitUpload(b.response)
 		b.conn.skipsTimeWait.Store(b.conn.transport.wouldHoldPort(b.conn) && !b.conn.transport.config.IsProbe(r))
 	case b.err != nil:
 		b.err = cmp.Or(context.Cause(r.Context()), b.err)

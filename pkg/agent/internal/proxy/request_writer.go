@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -22,8 +23,8 @@ const (
 	smallBodyBytes = 4 << 10
 	// continueTimeout is how long a body waits for the model server's response to "Expect: 100-continue".
 	continueTimeout = time.Second
-	// writtenTimeout is how long a connection's reuse waits for a request whose response has already ended.
-	writtenTimeout = 50 * time.Millisecond
+	// uploadTimeout is how long the end of an early response waits for the rest of its request, as in http.Transport.
+	uploadTimeout = 50 * time.Millisecond
 )
 
 var (
@@ -39,6 +40,10 @@ type requestWriter struct {
 	body    io.ReadCloser
 	// proceed says whether to send the body. It is nil unless the client waits for "100 Continue".
 	proceed chan bool
+	// clientErr is the error with which the client's body has broken off, or nil.
+	clientErr atomic.Pointer[error]
+	// hasAwaited is true once awaitUpload has waited.
+	hasAwaited bool
 	// done is closed when the goroutine ends, if there is one. Until then, the fields below belong to it.
 	done chan struct{}
 
@@ -117,6 +122,9 @@ func (w *requestWriter) Read(p []byte) (n int, _ error) {
 		return 0, w.bodyErr
 	}
 	n, w.bodyErr = w.body.Read(p)
+	if w.bodyErr != nil && !errors.Is(w.bodyErr, io.EOF) {
+		w.clientErr.Store(new(w.bodyErr))
+	}
 	return n, w.bodyErr
 }
 
@@ -139,32 +147,39 @@ func (w *requestWriter) decide(isBodyWanted bool) {
 	}
 }
 
-// abort waits for the goroutine of a closed connection. It returns the error if the client's body has failed.
+// abort gives up the request of a closed connection, and returns the error if the client's body has failed. It does not
+// wait for the goroutine, which may be reading a paused upload until the client's request is aborted.
 func (w *requestWriter) abort() error {
-	if w.done == nil {
-		return nil
-	}
 	w.decide(false)
-	<-w.done
-	if errors.Is(w.bodyErr, io.EOF) || errors.Is(w.bodyErr, errBodyNotWanted) {
-		return nil
+	if err := w.clientErr.Load(); err != nil {
+		return *err
 	}
-	return w.bodyErr
+	return nil
+}
+
+// awaitUpload lets an upload finish before the client sees the end of a response, after which neither the client nor the
+// HTTP server goes on with it. A model server that keeps its connection open may read the body after it has responded.
+func (w *requestWriter) awaitUpload(response *http.Response) {
+	if response.Close || w.hasAwaited || w.hasEnded() {
+		return
+	}
+	w.hasAwaited = true
+	select {
+	case <-w.done:
+	case <-time.After(uploadTimeout):
+	}
+}
+
+func (w *requestWriter) hasEnded() bool {
+	select {
+	case <-w.done:
+		return true
+	default:
+		return w.done == nil
+	}
 }
 
 // isWritten reports whether the whole request has been sent.
 func (w *requestWriter) isWritten() bool {
-	if w.done == nil {
-		return true
-	}
-	select {
-	case <-w.done:
-	default: // Nearly all requests need no timer.
-		select {
-		case <-w.done:
-		case <-time.After(writtenTimeout):
-			return false
-		}
-	}
-	return w.err == nil
+	return w.hasEnded() && w.err == nil
 }
