@@ -30,7 +30,9 @@ func newBroker(class, channelKind, version string) *unstructured.Unstructured {
 			"namespace": brokerRef.Namespace, "name": brokerRef.Name, "resourceVersion": version,
 			"annotations": map[string]any{"eventing.knative.dev/broker.class": class},
 		},
-		"status": map[string]any{"annotations": map[string]any{"knative.dev/channelKind": channelKind}},
+		"status": map[string]any{"annotations": map[string]any{
+			"knative.dev/channelKind": channelKind, "knative.dev/channelName": "default-kne-trigger",
+		}},
 	}}
 }
 
@@ -61,6 +63,31 @@ func TestWhichSinksHaveASizeLimit(t *testing.T) {
 		ref := &duckv1.KReference{APIVersion: "messaging.knative.dev/v1alpha1", Kind: kind}
 		if got := resolver.hasSizeLimit(ref); got != want {
 			t.Errorf("%s: got %t, want %t", kind, got, want)
+		}
+	}
+}
+
+func TestGenericChannelHasTheLimitOfItsImplementation(t *testing.T) {
+	channelRef := &duckv1.KReference{
+		APIVersion: "messaging.knative.dev/v1", Kind: "Channel", Namespace: brokerRef.Namespace, Name: "default-kne-trigger",
+	}
+	for kind, want := range map[string]struct{ channel, broker bool }{
+		"NatsJetStreamChannel": {true, true}, "KafkaChannel": {false, true}, "InMemoryChannel": {}, "": {},
+	} {
+		channel := &unstructured.Unstructured{Object: map[string]any{
+			"apiVersion": channelRef.APIVersion, "kind": channelRef.Kind,
+			"metadata": map[string]any{
+				"namespace": channelRef.Namespace, "name": channelRef.Name, "resourceVersion": "2", "uid": "channel",
+			},
+			"status": map[string]any{"channel": map[string]any{"kind": kind}},
+		}}
+		client := fake.NewSimpleDynamicClient(runtime.NewScheme(), channel, newBroker("MTChannelBasedBroker", "Channel", "1"))
+		resolver := NewUncached(t.Context(), client)
+		if got := resolver.hasSizeLimit(channelRef); got != want.channel {
+			t.Errorf("a Channel on %q: got %t, want %t", kind, got, want.channel)
+		}
+		if got := resolver.hasSizeLimit(brokerRef); got != want.broker {
+			t.Errorf("a Broker on a Channel on %q: got %t, want %t", kind, got, want.broker)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -79,40 +78,25 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 	}
 }
 
-func TestLargeBodyThatKeepsGettingServerErrors(t *testing.T) {
-	for name, test := range map[string]struct {
-		status, smallStatus int
-		smallType           string
-		maxPayloadBytes     int64
-		wantShortened       bool
-	}{
-		"500":                 {500, 202, cloudevent.TypeRequest, 0, true},
-		"502":                 {502, 202, cloudevent.TypeRequest, 0, true},
-		"504":                 {504, 202, cloudevent.TypeRequest, 0, false},
-		"small ones fail too": {500, 500, cloudevent.TypeRequest, 0, false},
-		"another type passes": {500, 202, cloudevent.TypeResponse, 0, false},
-		"the owner's limit":   {500, 202, cloudevent.TypeRequest, 4 << 20, false},
-	} {
+// A Broker answers so while the subscriber of one tenant is down, and accepts the events of other tenants.
+func TestServerErrorsAreNoSizeLimit(t *testing.T) {
+	for _, status := range []int{http.StatusInternalServerError, http.StatusBadGateway, http.StatusGatewayTimeout} {
 		s, now := newDefaultScheduler(), simulationStart
-		settings := agentconfig.Config{Settings: agentconfig.Settings{MaxPayloadBytes: test.maxPayloadBytes}}.SettingsFor(nil)
-		s.configure(Config{Builder: event.NewBuilder(settings, event.Pod{})})
-		large := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
-		for ; now.Sub(simulationStart) < time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
-			addEvent(s, now, test.smallType, 1)
+		large, failures := addEvent(s, now, cloudevent.TypeRequest, 2<<20), 0
+		for ; now.Sub(simulationStart) < 5*time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
+			addEvent(s, now, cloudevent.TypeRequest, 1)
 			for e := s.startAttempt(now); e != nil && large.size.reduceTo == formWhole; e = s.startAttempt(now) {
-				status := test.smallStatus
+				result := sendResult{status: http.StatusAccepted}
 				if e == large {
-					status = test.status
+					result.status = status
+					failures++
 				}
-				s.finishAttempt(now, e, sendResult{status: status})
+				s.finishAttempt(now, e, result)
 			}
 		}
-		waited := now.Sub(simulationStart)
-		if got := large.size.reduceTo == formShortened; got != test.wantShortened || waited < durationToBlameSize {
-			t.Errorf("%s: got shortened=%t after %s", name, got, waited)
-		}
-		if s.sinkQueue.size.refusedBytes != 0 {
-			t.Errorf("%s: the sidecar has learned a limit", name)
+		if large.size.reduceTo != formWhole || large.state != statePending || failures < 5 {
+			t.Errorf("status %d: got form %d and state %s after %d failures, want the complete event to be retried",
+				status, large.size.reduceTo, large.state, failures)
 		}
 	}
 }
@@ -192,22 +176,5 @@ func TestShutdownOffersTheSinkADeadLetterThatABanHasChanged(t *testing.T) {
 	s.shutdown = shutdown{startedAt: now, isEnding: true}
 	if s.advanceShutdown(now.Add(shutdownEndDelay)); e.state != statePending {
 		t.Errorf("the event is %s, want it pending", e.state)
-	}
-}
-
-// The 20 s of server errors begin with the first one, however old the event is and however often it is spooled.
-func TestSpoolKeepsTheTimeOfTheFirstServerError(t *testing.T) {
-	for _, status := range []int{http.StatusInternalServerError, http.StatusGatewayTimeout} {
-		s, now := newDefaultScheduler(), simulationStart
-		e := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
-		now = now.Add(time.Minute)
-		s.finishAttempt(now, s.startAttempt(now), sendResult{status: status})
-		s.finishSpill(s.startSpill(now, spillLimits{maxDiskBytes: 4 << 20}), new(spool.Segment), spool.Stats{})
-
-		restored := &entry{event: e.event, createdAt: e.createdAt}
-		s.restore(now.Add(time.Second), restored, s.shelves[0].oldest())
-		if got := restored.serverErrorsSince; !got.Equal(e.serverErrorsSince) {
-			t.Errorf("status %d: got server errors since %s, want %s", status, got, e.serverErrorsSince)
-		}
 	}
 }
