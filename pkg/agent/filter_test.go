@@ -436,6 +436,28 @@ func TestRequestsThatAreNotInference(t *testing.T) {
 		{method: "GET", path: "/v2/"},
 		{method: "GET", path: "/v1/models/"},
 		{method: "GET", path: "/predict/", isLogged: true},
+		{method: "GET", path: "/monitoring/prometheus/metrics"},
+		{method: "GET", path: "/prometheus?format=text"},
+		{method: "GET", path: "/actuator/prometheus"},
+		{method: "GET", path: "/actuator/health/liveness"},
+		{method: "GET", path: "/actuator/healthcare", isLogged: true},
+		{method: "GET", path: "/summaries/prometheus", isLogged: true},
+
+		// A query makes a prediction of some GETs.
+		{method: "GET", path: "/?text=hello", isLogged: true},
+		{method: "GET", path: "/v2/recommend"},
+		{method: "GET", path: "/v2/recommend?user=7", isLogged: true},
+		{method: "GET", path: "/v2/models-of-cars?year=1999", isLogged: true},
+		{method: "GET", path: "/health-risk"},
+		{method: "GET", path: "/health-risk/?age=50", isLogged: true},
+		{method: "GET", path: "/health/../predict?text=hello", isLogged: true},
+		{method: "GET", path: "/?ready=1"}, // The readiness probe.
+		{method: "GET", path: "/healthz/ready?verbose"},
+		{method: "GET", path: "/health_generate?timeout=5"},
+		{method: "GET", path: "/v1/models?limit=5"},
+		{method: "GET", path: "/v2/health/ready?strict=1"},
+		{method: "GET", path: "/v2/models/m/stats?window=1"},
+		{method: "GET", path: "/v2/model/info?page=1"},
 
 		// Xinference 4.1 serves its logins and API keys on the inference port.
 		{method: "POST", path: "/token", body: "{}"},
@@ -454,7 +476,8 @@ func TestRequestsThatAreNotInference(t *testing.T) {
 		{method: "GET", path: "/kv_event_sources"},
 		{method: "POST", path: "/is_scaling_elastic_ep"},
 	}
-	h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, "{}")))
+	h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, "{}")),
+		agenttest.WithArgs("--probe-path=/?ready=1"))
 	for _, test := range tests {
 		before := h.Status().Events.Filtered["path"]
 		h.Do(test.method, test.path, nil, strings.NewReader(test.body))
