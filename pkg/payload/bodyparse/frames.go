@@ -40,7 +40,7 @@ func Frames(text string) iter.Seq[gjson.Result] {
 
 func yieldEventData(text string, yield func(gjson.Result) bool) {
 	end := 0
-	for line := range lines(text) {
+	for line := range unfoldedLines(text) {
 		end += len(line)
 		kind, data := parseLine(line)
 		if kind == lineOther || !strings.HasPrefix(data, "{") {

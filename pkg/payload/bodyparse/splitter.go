@@ -29,15 +29,12 @@ type framing int
 
 const (
 	framingUndecided framing = iota
-	// framingLines is server-sent events. Each data line is a frame, because some servers omit the blank line.
+	// framingLines is server-sent events. Each data line is a frame, unless it is a part of a folded object.
 	framingLines
 	// framingValues is JSON objects, one after the other or in an array.
 	framingValues
 	framingIgnored
 )
-
-// maxIdleBufferBytes is the largest buffer that is kept from one frame to the next.
-const maxIdleBufferBytes = 8 << 10
 
 // Splitter splits chunks into frames. It copies only a frame that spans chunks.
 type Splitter struct {
@@ -50,9 +47,11 @@ type Splitter struct {
 
 	framing framing
 	scanner jsonview.ValueScanner
-	// pending buffers the unfinished frame. Once the frame exceeds MaxFrameBytes, abridger takes over and shortens it.
-	pending  []byte
-	abridger *jsonview.Abridger
+	// pending has the unfinished line or value, and folded the finished data lines of object.
+	pending, folded frameBuffer
+	object          foldedObject
+	// followsCR is true if the last chunk has ended in a carriage return, to which a line feed may belong.
+	followsCR bool
 
 	// These flags record whether the body contained SSE data, an error event, a retry field or unrecognized text.
 	HasEvents, HasErrorEvent, HasRetry, HasOtherText bool
@@ -74,11 +73,13 @@ func (s *Splitter) Write(chunk []byte, isLast bool) {
 		return
 	}
 
-	hasRest := text != "" || len(s.pending) > 0 || s.abridger != nil
-	if isLast && hasRest {
-		s.endFrame(text, Unterminated)
-	} else {
-		s.buffer(text)
+	switch {
+	case !isLast:
+		s.pending.write(text, s.MaxFrameBytes)
+	case text != "" || !s.pending.isEmpty():
+		s.endFrame(text, Unterminated, true)
+	default:
+		s.endFolded(Unterminated)
 	}
 }
 
@@ -106,13 +107,21 @@ func (s *Splitter) decideFraming(text string) (rest string) {
 }
 
 func (s *Splitter) splitLines(text string) (rest string) {
-	for line := range lines(text) {
+	if text == "" {
+		return ""
+	}
+	if rest = text; s.followsCR {
+		rest = strings.TrimPrefix(text, "\n")
+	}
+	s.followsCR = text[len(text)-1] == '\r'
+	for line := range lines(rest) {
 		last := len(line) - 1
 		if line[last] != '\n' && line[last] != '\r' {
 			return line
 		}
-		// If a chunk ends within "\r\n", the next begins with an empty line, which means nothing.
-		s.endFrame(strings.TrimSuffix(line[:last], "\r"), Whole)
+		rest = rest[len(line):]
+		isBlankLineNext := rest != "" && (rest[0] == '\n' || rest[0] == '\r')
+		s.endFrame(strings.TrimSuffix(line[:last], "\r"), Whole, isBlankLineNext)
 	}
 	return ""
 }
@@ -128,7 +137,7 @@ func (s *Splitter) splitValues(text string) (rest string) {
 		if !hasEnded {
 			return text
 		}
-		s.endFrame(text[:n], Whole)
+		s.endFrame(text[:n], Whole, true)
 		text = text[n:]
 	}
 	return ""
@@ -145,53 +154,73 @@ func (s *Splitter) skipDelimiter(c byte) {
 	}
 }
 
-func (s *Splitter) buffer(text string) {
-	if s.abridger == nil && len(text) > s.MaxFrameBytes-len(s.pending) {
-		s.abridger = &jsonview.Abridger{}
-		s.abridger.Write(jsonview.View(s.pending))
-		s.pending = nil
-	}
-	if s.abridger != nil {
-		s.abridger.Write(text)
-	} else {
-		s.pending = append(s.pending, text...)
-	}
-}
-
 // LowerLimit applies a lower MaxFrameBytes, also to the current frame.
 func (s *Splitter) LowerLimit(maxFrameBytes int) {
 	s.MaxFrameBytes = maxFrameBytes
-	s.buffer("")
+	s.pending.write("", maxFrameBytes)
+	s.folded.write("", maxFrameBytes)
 }
 
-// endFrame delivers the current frame, whose last bytes are text.
-func (s *Splitter) endFrame(text string, state FrameState) {
-	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.MaxFrameBytes {
-		s.buffer(text)
-		text = jsonview.View(s.pending)
+// endFrame delivers the current line or value, whose last bytes are text. endsEvent is true if no data line of the same
+// event can follow.
+func (s *Splitter) endFrame(text string, state FrameState, endsEvent bool) {
+	if !s.pending.isEmpty() || len(text) > s.MaxFrameBytes {
+		s.pending.write(text, s.MaxFrameBytes)
+		text, state = s.pending.frame(state)
 	}
-	if s.abridger != nil {
-		text, state = jsonview.View(s.abridger.Bytes()), Abridged
-	}
-
 	if s.framing == framingLines {
-		s.deliverLine(text, state)
+		s.deliverLine(text, state, endsEvent)
 	} else {
 		s.Consume(text, state)
 	}
+	s.pending.reset()
+}
 
-	s.abridger = nil
-	s.pending = s.pending[:0]
-	if cap(s.pending) > maxIdleBufferBytes {
-		s.pending = nil
+// fold buffers the data of a line if it is a part of an object with several lines, and reports whether it is.
+func (s *Splitter) fold(data string, state FrameState, endsEvent bool) bool {
+	isContinued := s.object.isOpen()
+	// The usual line is a whole event, and needs no scan.
+	isOpen := (isContinued || !endsEvent) && s.object.add(data)
+	if !isContinued && !isOpen {
+		return false
+	}
+	if isContinued {
+		s.folded.write("\n", s.MaxFrameBytes)
+	}
+	if state == Abridged {
+		s.folded.abridge()
+	}
+	s.folded.write(data, s.MaxFrameBytes)
+	if !isOpen || endsEvent {
+		s.endFolded(state)
+	}
+	return true
+}
+
+// endFolded delivers the lines that fold has buffered, if there are any.
+func (s *Splitter) endFolded(state FrameState) {
+	if !s.folded.isEmpty() {
+		s.Consume(s.folded.frame(state))
+		s.folded.reset()
+		s.object = foldedObject{}
 	}
 }
 
-func (s *Splitter) deliverLine(line string, state FrameState) {
+func (s *Splitter) deliverLine(line string, state FrameState, endsEvent bool) {
 	kind, data := parseLine(line)
+	if s.object.isOpen() && (kind != lineData || !s.object.mayContinueWith(data)) {
+		if state == Unterminated {
+			s.endFolded(Unterminated)
+		} else {
+			s.endFolded(Whole)
+		}
+	}
 	switch kind {
 	case lineData:
 		s.HasEvents = true
+		if s.fold(data, state, endsEvent) {
+			return
+		}
 	case lineError:
 		s.HasEvents = true
 		data = errorPrefix + data + "}"
@@ -222,9 +251,5 @@ func (s *Splitter) IsBlank() bool {
 
 // MemoryBytes returns the size of the buffers for the current frame.
 func (s *Splitter) MemoryBytes() int64 {
-	size := cap(s.pending)
-	if s.abridger != nil {
-		size += s.abridger.MemoryBytes()
-	}
-	return int64(size)
+	return int64(s.pending.memoryBytes() + s.folded.memoryBytes())
 }

@@ -110,6 +110,7 @@ func maySplitJSON(text string) bool {
 
 // maskEvents is readEvents for any body or file in Mask. It also takes a line that begins with an object for a frame.
 func (p *pass) maskEvents(text string, from origin) []edit {
+	text = p.unfoldEvents(text)
 	isStream := from.kind == bodyparse.Events && maySplitJSON(text)
 	if !isStream && !p.Matcher.MayMatch(text) {
 		return nil
@@ -132,6 +133,7 @@ func (p *pass) maskEvents(text string, from origin) []edit {
 
 // readEvents reads server-sent events. Data that is not JSON forms one text.
 func (p *pass) readEvents(text string, from origin) []edit {
+	text = p.unfoldEvents(text)
 	tape := p.newTape()
 	defer p.releaseTape(tape)
 	w := p.newWalker(text, from)
@@ -150,6 +152,15 @@ func (p *pass) readEvents(text string, from origin) []edit {
 		}
 	}
 	return w.finish()
+}
+
+// unfoldEvents puts each frame on one line. The edits for the result also fit the original text.
+func (p *pass) unfoldEvents(text string) string {
+	unfolded := bodyparse.UnfoldEvents(text)
+	if unfolded != text {
+		p.spend(len(unfolded)) // Without the memory, the pass fails.
+	}
+	return unfolded
 }
 
 // readFrame reads the part of a line that may be JSON. Only the last frame of a text can be truncated. In an earlier one,

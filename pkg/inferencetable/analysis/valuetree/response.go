@@ -74,6 +74,7 @@ func (p *Parser) frameValues(kind bodyparse.Kind, text string) (frames []any, is
 	if (kind != bodyparse.Events && kind != bodyparse.JSON) || !p.reserve(elementBytes*strings.Count(text, "\n")) {
 		return nil, false
 	}
+	text = bodyparse.UnfoldEvents(text)
 	for line := range bodyparse.EventLines(text) {
 		if line.IsData {
 			line.Span = line.Data

@@ -142,6 +142,7 @@ func (j *frameJoiner) addTextEvents(stream string) {
 	if jsonview.StartsWithContainer(stream) {
 		return
 	}
+	stream = bodyparse.UnfoldEvents(stream)
 	for line := range bodyparse.EventLines(stream) {
 		switch trimmed := strings.TrimSpace(line.Data.In(stream)); {
 		case !line.IsData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
