@@ -21,7 +21,10 @@ var credentialHolders = []string{
 }
 
 // namingFields are the fields whose string names other values, as in {"name":"password","value":"x"}.
-var namingFields = []string{"name", "key", "Name", "Key", "NAME", "KEY", "feature_names"}
+var namingFields = []string{
+	"name", "key", "Name", "Key", "NAME", "KEY", "feature_names",
+	"feature", "feature_name", "featureName", "column",
+}
 
 // escapedQuote is how .NET writes the quotes of JSON in a string.
 const escapedQuote = `\u0022`

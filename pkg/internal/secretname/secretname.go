@@ -86,8 +86,8 @@ func IsFlag(value string) bool {
 var (
 	functionWords = strings.Fields("I my me you your our their his her a an the this to is was not with without " +
 		"can cannot can't does has have forgot forgets lost need needs want wants")
-	// messageWord leaves out a capital within a label, as in "Portland OR office password".
-	messageWord = regexp.MustCompile(`(^|\s)(or|after|create|(?i:invalid|wrong|incorrect))\s|^(?i:after|create)\s`)
+	// messageWord leaves out "or" and "after", which the labels of a form have too, as in "Card PIN or password".
+	messageWord = regexp.MustCompile(`(^|\s)(create|(?i:invalid|wrong|incorrect))\s|^(?i:create)\s`)
 	// version takes long numbers only after an operator, because a date can be a password.
 	version = regexp.MustCompile(`^(([\^v]|[<>=~]=?)\d+(\.(\d+|x)){1,2}|\d\d?(\.(0|[1-9]\d{0,2})){1,2})` +
 		`(-(alpha|beta|rc)\.?\d{0,2})?$`)

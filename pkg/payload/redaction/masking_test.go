@@ -26,11 +26,12 @@ func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
 		"forgot_password_access_token": {harmless}, "Azure OpenAI API Key": {harmless}, "Azure SQL Admin Password": {harmless},
 		"aws secret access key": {harmless}, "My production database password": {harmless},
 		"Portland OR office password": {harmless}, "Wrong admin password": {harmless},
-		"Order afterhours portal password": {harmless},
+		"Order afterhours portal password": {harmless}, "Card PIN or password": {harmless},
+		"Problems after changing password": {harmless}, "After hours door password": {harmless},
 
 		"I forgot my password": {harmless, plain}, "Please enter your password": {harmless, plain},
 		"Customer cannot remember password": {harmless, plain}, "User forgot account password": {harmless, plain},
-		"Account name or password": {harmless, plain}, "Problems after changing password": {harmless, plain},
+		"Invalid username or password": {harmless, plain}, "Sign in after you reset the password": {harmless, plain},
 		"Invalid Azure API key": {harmless, plain}, "Wrong Wi-Fi network password": {harmless, plain},
 		"Login failed - incorrect password": {harmless, plain}, "Create new secret key": {harmless, plain},
 
@@ -149,4 +150,11 @@ func TestMaskingOfALiteralInAStream(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMaskingOfEventsWithSeveralLines(t *testing.T) {
+	checkSamples(t, newRedactor(t),
+		"data: {\ndata:  \"user\": \"ada\",\ndata:  \"password\": \"«made-up»\"\ndata: }\n\n",
+		"data: {\"name\": \"password\",\r\ndata: \"value\": \"«made-up»\"}\r\ndata: {\"value\": \"stays\"}\r\n",
+	)
 }

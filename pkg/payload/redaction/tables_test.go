@@ -140,7 +140,7 @@ func TestSentenceAfterABreakStays(t *testing.T) {
 		for _, gap := range []string{"\n\n", "\r\n\r\n", "\n```\n", "\n</doc>\n<doc>\n", "</doc>\n", "\n\nQuestion\n"} {
 			checkProse(t,
 				table+gap+"Who in Utrecht earns over 50,000?",
-				table+gap+"Compare Utrecht Q1, Utrecht Q2 and Q3.",
+				table+gap+"Compare Utrecht Q1, Utrecht today and the rest.",
 				table+gap+"Take Utrecht in Q1.\nList Utrecht from 1,250,000 on, Utrecht first:",
 			)
 		}
@@ -203,5 +203,62 @@ func TestQuotedKeyIsReadWhole(t *testing.T) {
 		`print("a,", salary, ":", Utrecht)`,
 		`case "bonus", "salary review": Utrecht()`,
 		`['Ghent', 'salary review', 'Utrecht']`,
+	)
+}
+
+func TestSentenceThatAddsARow(t *testing.T) {
+	checkProse(t, "name,salary\nAda,MADEUP1\n\nAs of May 8, 1988, who in Utrecht earns more?")
+
+	redactor := newRedactor(t, redaction.Rules{Fields: []string{"salary"}})
+	for _, table := range []string{"name,salary\nAda,71", "name, salary\nAda, 71", "name;salary\nAda;71"} {
+		separator := string(table[len("name")])
+		for _, gap := range []string{"\n\n", "\r\n\r\n", "\n```\n", "\n</doc>\n", "\n\nOne more thing\n"} {
+			for sentence, isRow := range map[string]bool{
+				"I forgot one row: Eve; 88000.":          true,
+				"I forgot Eve; who earns 88000 a year.":  true,
+				"Can you add Eve; $88,000 or so?":        true,
+				"Add Eve; 88000; and Bob; 88001.":        true,
+				"Add Eve; €88,000; from Ghent!":          true,
+				"Who earns more than 88,000?":            false,
+				"Of these 88; who earns more?":           false,
+				"Take the top 88; sort them; and count.": false,
+			} {
+				text := table + gap + strings.ReplaceAll(sentence, ";", separator)
+				if got := redactRequest(redactor, message(text)); strings.Contains(got, "88") == isRow || strings.Contains(got, "71") {
+					t.Errorf("%q became %s", text, got)
+				}
+			}
+		}
+	}
+}
+
+func TestFeaturesNameTheColumnsOfTheirWidth(t *testing.T) {
+	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"salary"}}),
+		`{"data":[["41","«71»"],["30","«58»"]],"features":["age","salary"]}`,
+		`{"features":["age","salary"],"values":["41","«71»"]}`,
+		`{"features":["age","salary"],"data":[["1","2","3"]]}`,
+		`{"features":["age","salary"],"inputs":["one text","another"]}`,
+		`{"cols":["name","salary"],"features":["Ada","«71»"]}`,
+	)
+	checkSamples(t, newRedactor(t),
+		`{"features":["user","password"],"data":[["ada","«made-up»"]]}`,
+		`{"features":["password","billing"],"inputs":["one text","another"]}`,
+	)
+}
+
+func TestFeatureBesideItsValue(t *testing.T) {
+	withRule, byDefault := newRedactor(t, redaction.Rules{Fields: []string{"salary"}}), newRedactor(t)
+	for _, name := range []string{"feature", "feature_name", "featureName", "column", "name"} {
+		for _, value := range []string{"value", "feature_value", "featureValue"} {
+			pairs := strings.NewReplacer("N", name, "V", value).Replace(
+				`[{"N":"%[1]s","V":"«made-up»","weight":0.3},{"V":"«made-up»","N":"%[1]s"},{"N":"age","V":"stays"}]`)
+			checkSamples(t, withRule, fmt.Sprintf(pairs, "salary"))
+			checkSamples(t, byDefault, fmt.Sprintf(pairs, "password"))
+		}
+	}
+	checkSamples(t, withRule,
+		`{"feature":"f7","field":"salary","value":"«71»"}`,
+		`{"name":"salary","column":"C","value":"«71»"}`,
+		`{"name":"f7","feature":"salary","value":"«71»"}`,
 	)
 }

@@ -28,6 +28,8 @@ type outline struct {
 	listed *columns
 	// otherColumns has the labels of each other list of names, which applies only to rows of its own width.
 	otherColumns []*columns
+	// featureColumns is the same for a list of strings in the field "features", which may be a row of data instead.
+	featureColumns *columns
 	// lists counts the fields that are arrays.
 	lists                 int
 	hasShape, hasDatatype bool
@@ -45,7 +47,7 @@ func (o *outline) isTensor() bool {
 func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 	o.isRead = true
 	var name jsonview.Value
-	var overridden *Label // The label of the earlier names, if there are several.
+	var overridden *Label // The label of the other names, if there are several.
 	hasValues, hasRows := false, false
 	for key, value := range object.Fields() {
 		text := key.Str()
@@ -62,6 +64,10 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 		case "label", "field": // A form's options and a classifier's answers have these too.
 			if !w.isMasking && !name.Exists() {
 				name = value
+			}
+		case "feature", "feature_name", "featureName", "column": // An explanation of a prediction has these.
+			if value.IsString() {
+				overridden = overridden.join(w.Matcher.Label(clipName(s.name.text), value.Str()))
 			}
 		case "model":
 			o.hasModel = value.IsString()
@@ -81,11 +87,11 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 		}
 	}
 	if hasRows && o.lists > 1 {
-		o.otherColumns = w.findOtherColumns(object)
+		w.findOtherColumns(o, object)
 	}
 	switch {
 	case w.isMasking && o.isTensor():
-		o.columns, o.listed, o.otherColumns, o.hasNames = nil, nil, nil, true
+		o.columns, o.listed, o.otherColumns, o.featureColumns, o.hasNames = nil, nil, nil, nil, true
 	case hasValues && name.IsString():
 		o.label = overridden.join(w.Matcher.Label(clipName(s.name.text), name.Str()))
 		o.isTokenTensor = o.isTensor() && tokens.IsField(name.Str())
@@ -103,7 +109,7 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 // isValueField reports whether a field contains the values that a label or a list of column names describes.
 func isValueField(name string) bool {
 	switch name {
-	case "value", "Value", "VALUE", "values",
+	case "value", "Value", "VALUE", "values", "feature_value", "featureValue",
 		"data", "rows", "ndarray", "tensor", "instances", "inputs", "features", "dataframe_split":
 		return true
 	}
@@ -114,18 +120,20 @@ func startsWithRow(list jsonview.Value) bool {
 	return strings.HasPrefix(strings.TrimSpace(list.Raw()[1:]), "[")
 }
 
-func (w *walker) findOtherColumns(object jsonview.Value) (found []*columns) {
+func (w *walker) findOtherColumns(o *outline, object jsonview.Value) {
 	const maxLists = 16
 
 	for key, value := range object.Fields() {
-		if name := key.Str(); !value.IsArray() || isValueField(name) || name == "required" || len(found) == maxLists {
-			continue
-		}
-		if listed := w.labelColumns(w.listNames(value)); listed != nil {
-			found = append(found, listed)
+		switch name := key.Str(); {
+		case !value.IsArray():
+		case name == "features":
+			o.featureColumns = o.featureColumns.union(w.labelColumns(w.listNames(value)))
+		case !isValueField(name) && name != "required" && len(o.otherColumns) < maxLists:
+			if listed := w.labelColumns(w.listNames(value)); listed != nil {
+				o.otherColumns = append(o.otherColumns, listed)
+			}
 		}
 	}
-	return found
 }
 
 // columnsFor returns the columns that apply to a field of an object whose value is a container. Column names apply only
@@ -140,7 +148,11 @@ func (w *walker) columnsFor(o *outline, n *name, value jsonview.Value, inherited
 	if n.isValueField {
 		found = found.withListed(o.listed)
 	}
-	if len(o.otherColumns) == 0 || !value.IsArray() {
+	others := o.otherColumns
+	if o.featureColumns != nil && n.text != "features" {
+		others = append(slices.Clip(others), o.featureColumns)
+	}
+	if len(others) == 0 || !value.IsArray() {
 		return found
 	}
 	row := value
@@ -150,7 +162,7 @@ func (w *walker) columnsFor(o *outline, n *name, value jsonview.Value, inherited
 		return found // A classifier may get as many texts as labels.
 	}
 	width := row.Len()
-	for _, other := range o.otherColumns {
+	for _, other := range others {
 		if len(other.labels) == width && (!w.isMasking || hasWidth(value, width)) {
 			found = found.union(other)
 		}

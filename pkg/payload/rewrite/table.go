@@ -282,10 +282,11 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		}
 		next := s.scanRow(table, end-len(content), end)
 		isSentence := followsBreak && next == end && table.isSentence(content, isPadded || !hasData)
+		addsRow := hasSeparator && (followsBreak || gap > 0) && (hasData || table.isCertain) && table.addsRow(content)
 		switch {
 		case len(s.cells) == otherWidth && !s.hasName(s.text[start:next]):
 			gap, end = 0, next
-		case hasSeparator && !isSentence && s.isRow(table, content, hasData, gap):
+		case hasSeparator && (addsRow || (!isSentence && s.isRow(table, content, hasData, gap))):
 			for i, cell := range s.cells {
 				s.readCell(cell, labels.inRow(i, len(s.cells)), nesting)
 			}
@@ -370,6 +371,22 @@ func (t embeddedTable) isSentence(line string, isPadded bool) bool {
 	// The rows of a padded table can pass those tests too, so its width or a cell without a word counts against prose.
 	lacksWord := func(piece string) bool { return !strings.ContainsFunc(piece, unicode.IsLower) }
 	return !isPadded || len(pieces) == 1 || (len(pieces) != t.width && !slices.ContainsFunc(pieces, lacksWord))
+}
+
+// addsRow reports whether a line below the table has data, even if it reads like a sentence: "I forgot Eve, 88000."
+func (t embeddedTable) addsRow(line string) bool {
+	pieces := strings.Split(groupedNumber.ReplaceAllString(line, "0"), string(t.separator))
+	for i, piece := range pieces {
+		isNamedCell := len(pieces) == t.width && t.columns.inRow(i, t.width).hasRules()
+		if isNamedCell && strings.ContainsFunc(piece, unicode.IsDigit) {
+			return true
+		}
+		number := strings.TrimFunc(piece, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+		if i > 0 && isNumber(number) && otherThanYear.MatchString(number) {
+			return true
+		}
+	}
+	return false
 }
 
 // otherTableWidth returns the width of a table whose header is the line from start to end, or 0 if the line may be a row.
