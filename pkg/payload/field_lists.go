@@ -54,6 +54,8 @@ func (r *listReader) read(value gjson.Result, steps []string) bool {
 	switch {
 	case len(steps) == 0, value.Str == Mask: // Redaction can replace a whole list or object.
 		return r.add(value)
+	case isEncodedTwice(value):
+		return false
 	case len(steps) == 1 && steps[0] == Wildcard && isVector(value.Raw):
 		r.values = jsonview.AppendCompact(append(r.values, ','), value.Raw[1:len(value.Raw)-1])
 		return len(r.values) <= maxListBytes
@@ -91,7 +93,7 @@ func (r *listReader) add(value gjson.Result) bool {
 		return false
 	case value.Type == gjson.String:
 		r.values = jsonview.AppendQuoted(append(r.values, ','), value.Str)
-	case value.Type != gjson.Null:
+	case value.Type != gjson.Null && value.Raw != "NaN": // Python writes NaN for a missing number.
 		r.values = append(append(r.values, ','), value.Raw...)
 	}
 	return len(r.values) <= maxListBytes
@@ -147,7 +149,7 @@ func Summarize(path, field string) (summary string, ok bool) {
 	for value := range listedValues(field) {
 		element, isFirst := gjson.Parse(value), !greatest.Exists()
 		hasOtherType := element.Type != greatest.Type && (!element.IsBool() || !greatest.IsBool())
-		if (!isFirst && hasOtherType) || element.Raw == "NaN" || len(texts) > jsonview.MaxLabelBytes {
+		if (!isFirst && hasOtherType) || len(texts) > jsonview.MaxLabelBytes {
 			return "", false
 		}
 		if isFirst || element.Num > greatest.Num || element.Type == gjson.True {

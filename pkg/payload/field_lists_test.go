@@ -44,7 +44,12 @@ func TestSummaryOfAField(t *testing.T) {
 		{"a.*", `{"a":[1,"2"]}`, unread},
 		{"a.*", `{"a":[true,0]}`, unread},
 		{"a.*", `{"a":[1,[2]]}`, unread},
-		{"a.*", `{"a":[1,NaN,2]}`, unread},
+		{"a.*", `{"a":[1,NaN,2]}`, "2"},
+		{"a.*", `{"a":[NaN]}`, ""},
+		{"a.*.b", `{"a":[{"b":NaN},{"b":0.5}]}`, "0.5"},
+		{"a.*", `{"a":["NaN"]}`, "NaN"},
+		{"a.*", `"{\"a\":[1]}"`, unread},
+		{"a.*", `{"a":"[1]"}`, unread},
 		{"a.*", `{"a":[` + strings.Repeat("0.5,", 1<<18) + `1]}`, unread},
 	} {
 		got := summarize(payload.ReadFields([]byte(test.body), []string{test.path}), test.path)

@@ -18,7 +18,7 @@ import (
 // with a [Wildcard] has a JSON list of the values that are present.
 //
 // A path has no entry if it cannot be read: its value is an object, a list or longer than 1 KiB, or may be in a part of
-// the body that is missing.
+// the body that is missing or in JSON that is encoded twice.
 type FieldValues map[string]string
 
 // ReadFields returns the values at the paths, in which a number selects an element of a list. Only JSON can be read.
@@ -69,7 +69,13 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 	if HasWildcard(path) {
 		return readList(text, path, isPartial)
 	}
-	field := jsonview.Lookup(gjson.Parse(text), path) // A valid path has no other of gjson's special characters.
+	field := gjson.Parse(text)
+	for step := range strings.SplitSeq(path, ".") {
+		if isEncodedTwice(field) {
+			return "", false
+		}
+		field = jsonview.Lookup(field, step) // A valid path has no other of gjson's special characters.
+	}
 	if !field.Exists() {
 		return "", !isPartial || isKnownAbsent(text, path)
 	}
@@ -85,6 +91,12 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 		return "", false
 	}
 	return strings.Clone(value), true
+}
+
+// isEncodedTwice reports whether a value is a string that contains a JSON object or list. A path cannot lead into it,
+// but the field may well be there.
+func isEncodedTwice(value gjson.Result) bool {
+	return jsonview.StartsWithContainer(value.Str) && jsonview.IsValid(jsonview.ReplaceNonFinite(value.Str))
 }
 
 // isKnownAbsent reports whether the innermost object or list on a path is whole in a partial body.

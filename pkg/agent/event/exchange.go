@@ -203,7 +203,7 @@ func (b *Builder) SamplingKey(request *http.Request) string {
 		if metadata.IsValidTraceParent(value) {
 			return strings.Split(value, "-")[1]
 		}
-		if value != "" {
+		if value != "" && !strings.EqualFold(source.Header, "traceparent") { // An invalid traceparent must be ignored.
 			return value
 		}
 	}

@@ -40,6 +40,26 @@ func TestOneMemberOfBaggageDecidesSamplingAndShedding(t *testing.T) {
 	}
 }
 
+func TestOnlyAValidTraceIsASamplingKey(t *testing.T) {
+	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
+	settings, err := agentconfig.ParseSettings([]byte("{sampling: {percent: 5, by: trace}, headers: {trace: traceparent}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for header, want := range map[string]string{
+		"00-" + traceID + "-00f067aa0ba902b7-01":                  traceID,
+		"00-00000000000000000000000000000000-0000000000000000-00": "",
+		"00-00000000000000000000000000000000-00f067aa0ba902b7-01": "",
+		"undefined": "",
+	} {
+		request := httptest.NewRequest(http.MethodPost, "/predict", nil)
+		request.Header.Set("Traceparent", header)
+		if got := NewBuilder(settings, Pod{}).SamplingKey(request); got != want {
+			t.Errorf("%s: got the key %q, want %q", header, got, want)
+		}
+	}
+}
+
 func TestTemplateOfARequestLacksAttributesFromTheResponse(t *testing.T) {
 	templates := newSourcesBuilder(t).ExchangeTemplates()
 	if len(templates) != 4 {

@@ -17,6 +17,8 @@ import (
 )
 
 const (
+	zeroTraceID = "-00000000000000000000000000000000-"
+
 	maxHeaderNameBytes = 256
 	// maxClientIDBytes limits IDs that come from request headers. It is checked separately because a bounded
 	// repetition in clientIDPattern would need 100 KiB of memory.
@@ -78,7 +80,8 @@ func IsValidEventID(id string) bool {
 	return id != "" && len(id) <= maxClientIDBytes && IsHeaderSafe(id)
 }
 
-// IsValidTraceParent reports whether value has the form of the header traceparent of W3C Trace Context.
+// IsValidTraceParent reports whether value has the form of the header traceparent of W3C Trace Context, and names a
+// trace. A client without a tracer may send a trace ID of zeros, which names none.
 func IsValidTraceParent(value string) bool {
-	return traceParentPattern.MatchString(value)
+	return traceParentPattern.MatchString(value) && !strings.Contains(value, zeroTraceID)
 }
