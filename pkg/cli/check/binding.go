@@ -220,6 +220,8 @@ func (m *boundModel) readBindingStatus(s *Snapshot) {
 	m.isReported = true
 	if subject.State != bindingsv1beta1.SubjectBound {
 		m.agentDelay = subject.Message
+	} else {
+		m.agentPlace = subject.Message
 	}
 }
 

@@ -75,6 +75,9 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 
 	// Phase 2: query the models' sidecars, sinks and subscribers.
 	c.askAgents(s.Models, s.MaxPods)
+	if slices.ContainsFunc(s.Models, func(m *Model) bool { return m.knative != nil && m.knative.needsQueueProxy() }) {
+		get(c, &s.ServingConfig, resource{"", "v1", "configmaps"}, s.servingNamespace(), "config-deployment")
+	}
 	for _, receiver := range c.readDestinations(s) {
 		if server := s.findTable(receiver); server != nil {
 			c.askTable(server)

@@ -71,6 +71,7 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	model.controller = inferenceServiceController
 	m.problems = status.Problems
 	m.isReported = true
+	m.agentPlace = status.AgentPlace
 	m.reportedRestrictions = status.Restrictions
 	m.setDecision(decision)
 	m.addAmendmentProblems(s)

@@ -305,6 +305,17 @@ func (s *Snapshot) systemNamespace() string {
 	return "sidenote-system"
 }
 
+// servingNamespace returns the namespace of Knative Serving, or the default one if it is unknown.
+func (s *Snapshot) servingNamespace() string {
+	const name = "knative-serving"
+	for _, deployment := range s.System.Items {
+		if deployment.Labels[nameLabelKey] == name {
+			return deployment.Namespace
+		}
+	}
+	return name
+}
+
 // findSinkRef returns the object that a logger names as its sink, or else the cluster's default. It returns nil for a
 // URL, and if the default cannot be read.
 func (s *Snapshot) findSinkRef(logger *v1beta1.LoggerSpec) *duckv1.KReference {

@@ -87,6 +87,8 @@ type managedModel struct {
 	decision selection.Decision
 	// agentDelay is the controller's reason why the agent does not run yet.
 	agentDelay string
+	// agentPlace is the controller's explanation of where the agent runs.
+	agentPlace string
 	// isReported is true if the controller's status covers this model, so that an empty list of problems can be trusted.
 	isReported bool
 	// readyCondition is the InferenceService's condition for the component, such as PredictorReady, or nil.

@@ -8,6 +8,7 @@ package check
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,6 +16,7 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
@@ -50,6 +52,9 @@ func lastChange(object *metav1.ObjectMeta) time.Time {
 
 // checkAgent decides whether every request passes an agent.
 func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
+	if results := m.checkPodInfo(s); results != nil {
+		return results
+	}
 	for _, problem := range m.problems {
 		// Skip NoSink here, because the step "sink" reports its cause.
 		if problem.Type == bindingsv1beta1.SubjectsBound ||
@@ -67,6 +72,8 @@ func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	place, sidecar := "as a sidecar", "the sidecar"
 	if m.routes[0].container == queueProxyContainer {
 		place, sidecar = "in queue-proxy", "the sidecar in queue-proxy"
+	} else if strings.Contains(m.agentPlace, config.NoPodInfoReason) {
+		place, sidecar = place+", because "+config.NoPodInfoReason, sidecar+", because "+config.NoPodInfoReason
 	}
 	switch {
 	case len(m.pods) == 0:
@@ -154,14 +161,29 @@ func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
 // checkQueueProxy returns a skipped result if the sidecar is meant to run inside queue-proxy, but the controller's
 // status does not confirm that Knative uses Sidenote's queue-proxy image. Otherwise it returns nil.
 func (m *managedModel) checkQueueProxy(*Snapshot) []Result {
-	needsQueueProxy := slices.ContainsFunc(m.routes, func(r route) bool { return r.container == queueProxyContainer })
 	templateContainer, _ := findAgent(&m.service.Spec.Template)
-	if !needsQueueProxy || (m.isReported && templateContainer == queueProxyContainer) {
+	if !m.needsQueueProxy() || (m.isReported && templateContainer == queueProxyContainer) {
 		return nil
 	}
 	return []Result{
 		skippedf("the sidecar needs Sidenote's queue-proxy, and no readable status says that Knative runs it"),
 	}
+}
+
+func (m *managedModel) needsQueueProxy() bool {
+	return slices.ContainsFunc(m.routes, func(r route) bool { return r.container == queueProxyContainer })
+}
+
+// checkPodInfo reports each Revision that was created for queue-proxy, if Knative Serving is too new for that.
+func (m *managedModel) checkPodInfo(s *Snapshot) (results []Result) {
+	for _, r := range m.routes {
+		if r.container == queueProxyContainer && config.LacksPodInfo(s.ServingConfig.Value) {
+			results = append(results,
+				failuref("%s goes to Revision %s, which was created for logging in queue-proxy and logs nothing: %s",
+					r.Source(), r.RevisionName, config.NoPodInfoReason).withRemedy("%s", m.newRevisionRemedy(r)))
+		}
+	}
+	return results
 }
 
 func (m *managedModel) checkPods(s *Snapshot) []Result {

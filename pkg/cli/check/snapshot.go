@@ -45,6 +45,9 @@ type Snapshot struct {
 	Groups []string
 	// System lists the Deployments of Sidenote, Knative and KServe.
 	System List[appsv1.Deployment]
+	// ServingConfig is Knative Serving's ConfigMap config-deployment. It is read only if a Revision is to log in
+	// queue-proxy.
+	ServingConfig Item[corev1.ConfigMap]
 	// LoggerConfigs holds Sidenote's ConfigMap config-logger, from whichever namespace it is in.
 	LoggerConfigs   List[corev1.ConfigMap]
 	ClusterBindings List[bindingsv1beta1.ClusterLoggerBinding]

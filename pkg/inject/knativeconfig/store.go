@@ -64,9 +64,9 @@ func NewServingStore(ctx context.Context, onAfterStore ...func(name string, valu
 	watchOptional(servingconfig.FeaturesConfigName, servingStore.OnConfigChanged)
 	watchOptional(autoscalerconfig.ConfigName, servingStore.OnConfigChanged)
 
-	imageStore := new(queueProxyImageStore)
+	deploymentConfig := new(deploymentStore)
 	watchOptional(deployment.ConfigName, func(configMap *corev1.ConfigMap) {
-		imageStore.image.Store(configMap.Data[deployment.QueueSidecarImageKey])
+		deploymentConfig.configMap.Store(configMap)
 		for _, callback := range onAfterStore {
 			callback(configMap.Name, nil)
 		}
@@ -75,7 +75,7 @@ func NewServingStore(ctx context.Context, onAfterStore ...func(name string, valu
 	if err := watcher.Start(ctx.Done()); err != nil {
 		logger.Fatalw("Failed to watch the Knative Serving ConfigMaps", "namespace", namespace, "error", err)
 	}
-	return compositeStore{servingStore, imageStore}
+	return compositeStore{servingStore, deploymentConfig}
 }
 
 // compositeStore combines several config stores into one.
@@ -89,25 +89,38 @@ func (s compositeStore) ToContext(ctx context.Context) context.Context {
 	return ctx
 }
 
-// queueProxyImageStore holds the queue-proxy image from Serving's config-deployment.
-type queueProxyImageStore struct {
-	image atomic.Value // string
+// deploymentStore holds Serving's config-deployment.
+type deploymentStore struct {
+	configMap atomic.Pointer[corev1.ConfigMap]
 }
 
 // ToContext implements reconciler.ConfigStore.
-func (s *queueProxyImageStore) ToContext(ctx context.Context) context.Context {
-	return WithQueueProxyImage(ctx, s.image.Load().(string))
+func (s *deploymentStore) ToContext(ctx context.Context) context.Context {
+	return WithDeployment(ctx, s.configMap.Load())
 }
 
-type queueProxyImageKey struct{}
+type deploymentKey struct{}
 
-// WithQueueProxyImage returns a context that carries the queue-proxy image that Knative Serving runs.
+// WithDeployment returns a context that carries Knative Serving's ConfigMap config-deployment.
+func WithDeployment(ctx context.Context, configMap *corev1.ConfigMap) context.Context {
+	return context.WithValue(ctx, deploymentKey{}, configMap)
+}
+
+// WithQueueProxyImage is [WithDeployment] for a ConfigMap that only sets the queue-proxy image.
 func WithQueueProxyImage(ctx context.Context, image string) context.Context {
-	return context.WithValue(ctx, queueProxyImageKey{}, image)
+	return WithDeployment(ctx, &corev1.ConfigMap{Data: map[string]string{deployment.QueueSidecarImageKey: image}})
+}
+
+// Deployment returns Knative Serving's ConfigMap config-deployment, which must not be modified. It is empty if ctx
+// carries none.
+func Deployment(ctx context.Context) *corev1.ConfigMap {
+	if configMap, _ := ctx.Value(deploymentKey{}).(*corev1.ConfigMap); configMap != nil {
+		return configMap
+	}
+	return new(corev1.ConfigMap)
 }
 
 // QueueProxyImage returns the queue-proxy image that Knative Serving runs, or "" if ctx does not carry one.
 func QueueProxyImage(ctx context.Context) string {
-	image, _ := ctx.Value(queueProxyImageKey{}).(string)
-	return image
+	return Deployment(ctx).Data[deployment.QueueSidecarImageKey]
 }

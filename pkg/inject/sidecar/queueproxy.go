@@ -24,16 +24,17 @@ const (
 	podInfoEnabled       = string(servingconfig.Enabled)
 )
 
-// isQueueProxyAvailable reports whether Knative Serving runs any version of Sidenote's queue-proxy image and allows
-// mounting the pod's annotations into it.
+// isQueueProxyConfigured reports whether Knative Serving runs any version of Sidenote's queue-proxy image.
+func isQueueProxyConfigured(ctx context.Context, agentConfig *config.Agent) bool {
+	return agentConfig.QueueProxyImage != "" &&
+		imageRepository(knativeconfig.QueueProxyImage(ctx)) == imageRepository(agentConfig.QueueProxyImage)
+}
+
+// isQueueProxyAvailable reports whether Knative Serving runs Sidenote's queue-proxy image, and can mount the pod's
+// annotations into it.
 func isQueueProxyAvailable(ctx context.Context, agentConfig *config.Agent) bool {
-	if agentConfig.QueueProxyImage == "" {
-		return false
-	}
-	if imageRepository(knativeconfig.QueueProxyImage(ctx)) != imageRepository(agentConfig.QueueProxyImage) {
-		return false
-	}
-	return servingconfig.FromContextOrDefaults(ctx).Features.QueueProxyMountPodInfo != servingconfig.Disabled
+	return isQueueProxyConfigured(ctx, agentConfig) && !config.LacksPodInfo(knativeconfig.Deployment(ctx)) &&
+		servingconfig.FromContextOrDefaults(ctx).Features.QueueProxyMountPodInfo != servingconfig.Disabled
 }
 
 // FitsQueueProxy reports whether the agent can run inside queue-proxy. An agent that needs its own resources or a
@@ -80,16 +81,21 @@ func restorePodInfoAnnotation(annotations, userAnnotations map[string]string) {
 // a container in a cluster without Sidenote's queue-proxy, where a container is the only option. The template must have
 // an injection record with an agent.
 //
-// It returns an error if the template relies on Sidenote's queue-proxy and that image is no longer available.
+// It returns an error if the template relies on Sidenote's queue-proxy and that can no longer log.
 func DescribePlacement(template *Template, desired *Agent) (string, error) {
 	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
+	case inQueueProxy && desired.ServingLacksPodInfo:
+		return "", fixable.Errorf("no events are sent, because the template was created for logging in queue-proxy, and %s",
+			config.NoPodInfoReason).WithRemedy("create a new Revision, which gets the sidecar")
 	case inQueueProxy && !desired.QueueProxyAvailable:
 		return "", fixable.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy").
 			WithRemedy("set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
 				"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
 	case inQueueProxy:
 		return "in queue-proxy, because Knative Serving runs Sidenote's queue-proxy image", nil
+	case desired.QueueProxyConfigured && desired.ServingLacksPodInfo:
+		return "in a container, because " + config.NoPodInfoReason, nil
 	case !desired.QueueProxyAvailable:
 		return "", nil
 	case desired.FitsQueueProxy():
