@@ -54,7 +54,7 @@ func (r *listReader) read(value gjson.Result, steps []string) bool {
 	switch {
 	case len(steps) == 0, value.Str == Mask: // Redaction can replace a whole list or object.
 		return r.add(value)
-	case isEncodedTwice(value):
+	case isEncodedTwice(value, steps[0]):
 		return false
 	case len(steps) == 1 && steps[0] == Wildcard && isVector(value.Raw):
 		r.values = jsonview.AppendCompact(append(r.values, ','), value.Raw[1:len(value.Raw)-1])

@@ -50,6 +50,7 @@ func TestSummaryOfAField(t *testing.T) {
 		{"a.*", `{"a":["NaN"]}`, "NaN"},
 		{"a.*", `"{\"a\":[1]}"`, unread},
 		{"a.*", `{"a":"[1]"}`, unread},
+		{"a.*.b", `{"a":[{"b":0.5},"{\"error\":1}"]}`, "0.5"},
 		{"a.*", `{"a":[` + strings.Repeat("0.5,", 1<<18) + `1]}`, unread},
 	} {
 		got := summarize(payload.ReadFields([]byte(test.body), []string{test.path}), test.path)

@@ -71,7 +71,7 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 	}
 	field := gjson.Parse(text)
 	for step := range strings.SplitSeq(path, ".") {
-		if isEncodedTwice(field) {
+		if isEncodedTwice(field, step) {
 			return "", false
 		}
 		field = jsonview.Lookup(field, step) // A valid path has no other of gjson's special characters.
@@ -93,10 +93,17 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 	return strings.Clone(value), true
 }
 
-// isEncodedTwice reports whether a value is a string that contains a JSON object or list. A path cannot lead into it,
-// but the field may well be there.
-func isEncodedTwice(value gjson.Result) bool {
-	return jsonview.StartsWithContainer(value.Str) && jsonview.IsValid(jsonview.ReplaceNonFinite(value.Str))
+// isEncodedTwice reports whether a value is a string with JSON that has the next step of a path. Paths do not lead into
+// strings, so the field is there but cannot be read.
+func isEncodedTwice(value gjson.Result, step string) bool {
+	if !jsonview.StartsWithContainer(value.Str) || !jsonview.IsValid(jsonview.ReplaceNonFinite(value.Str)) {
+		return false
+	}
+	inner := gjson.Parse(value.Str)
+	if step == Wildcard {
+		return inner.IsArray()
+	}
+	return jsonview.Lookup(inner, step).Exists()
 }
 
 // isKnownAbsent reports whether the innermost object or list on a path is whole in a partial body.
