@@ -207,9 +207,21 @@ func TestQuotedKeyIsReadWhole(t *testing.T) {
 }
 
 func TestSentenceThatAddsARow(t *testing.T) {
-	checkProse(t, "name,salary\nAda,MADEUP1\n\nAs of May 8, 1988, who in Utrecht earns more?")
+	checkProse(t,
+		"name,salary\nAda,MADEUP1\n\nAs of May 8, 1988, who in Utrecht earns more?",
+		"name,salary,city\nAda,MADEUP1,Ghent\n\nI forgot Eve, MADEUP2, Utrecht.\nWho earns most, and is it in Utrecht?",
+	)
 
 	redactor := newRedactor(t, redaction.Rules{Fields: []string{"salary"}})
+	for _, table := range []string{"name,salary,city\nAda,71,Ghent", "name,age,salary\nAda,3,71"} {
+		for _, sentence := range []string{
+			"Sorry, I forgot Eve, 88500.", "I forgot Eve, 88,500.", "I forgot Eve, 88 500.", "Add Eve, 3, 88,500.",
+		} {
+			if got := redactRequest(redactor, message(table+"\n\n"+sentence)); strings.ContainsAny(got, "85") {
+				t.Errorf("%q below %q became %s", sentence, table, got)
+			}
+		}
+	}
 	for _, table := range []string{"name,salary\nAda,71", "name, salary\nAda, 71", "name;salary\nAda;71"} {
 		separator := string(table[len("name")])
 		for _, gap := range []string{"\n\n", "\r\n\r\n", "\n```\n", "\n</doc>\n", "\n\nOne more thing\n"} {
@@ -254,6 +266,11 @@ func TestFeatureBesideItsValue(t *testing.T) {
 				`[{"N":"%[1]s","V":"«made-up»","weight":0.3},{"V":"«made-up»","N":"%[1]s"},{"N":"age","V":"stays"}]`)
 			checkSamples(t, withRule, fmt.Sprintf(pairs, "salary"))
 			checkSamples(t, byDefault, fmt.Sprintf(pairs, "password"))
+			checkProse(t,
+				fmt.Sprintf("Why? [{'%[1]s': 'salary', '%[2]s': 'MADEUP'}, {'%[1]s': 'city', '%[2]s': 'Utrecht'}]", name, value),
+				fmt.Sprintf("- %[2]s: MADEUP\n  %[1]s: salary\n- %[2]s: Utrecht\n  %[1]s: city", name, value),
+				fmt.Sprintf(`<add %[1]s="salary" %[2]s="MADEUP"/><add %[1]s="city" %[2]s="Utrecht"/>`, name, value),
+			)
 		}
 	}
 	checkSamples(t, withRule,

@@ -146,9 +146,9 @@ func readQuotedKey(text string, name payload.Span) (_ assignment, isKey bool) {
 var (
 	// tagOpening matches what precedes the name of an element, and nameField the value of a field such as name or key.
 	tagOpening = regexp.MustCompile(`<(\w+:)?$`)
-	nameField  = regexp.MustCompile(`(?i)(name|key)[\\"']* *[:=>] *([\\"']+[\w./: -]*|[\w./ -]*)$`)
+	nameField  = regexp.MustCompile(`(?i)(name|key|feature|column)[\\"']* *[:=>] *([\\"']+[\w./: -]*|[\w./ -]*)$`)
 	// valueField matches the field that has the value of a pair, up to its operator.
-	valueField = regexp.MustCompile(`(?i)[^a-z/](value)[\\"']* *[:=>]`)
+	valueField = regexp.MustCompile(`(?i)[^a-z/]((?:feature)?value)[\\"']* *[:=>]`)
 	// pairBoundary matches what divides two pairs in YAML, in XML or in a repr.
 	pairBoundary = regexp.MustCompile(`(?i)[{}()]|/>|\n[^a-z\n]*- |[^a-z/](name|key)[\\"']* *[:=>]`)
 	// noArgument matches a flag that is followed by another, or that takes no argument.
@@ -166,7 +166,9 @@ func (a assignment) findDistantValue(text string) (_ assignment, isFound bool) {
 	}
 	isElement := strings.TrimRight(before, "<:") != before && tagOpening.MatchString(before)
 	var field []int
-	if lower := strings.ToLower(before); strings.Contains(lower, "name") || strings.Contains(lower, "key") {
+	lower := strings.ToLower(before)
+	if strings.Contains(lower, "name") || strings.Contains(lower, "key") ||
+		strings.Contains(lower, "feature") || strings.Contains(lower, "column") {
 		field = nameField.FindStringIndex(before)
 	}
 	if !isElement && field == nil {

@@ -282,11 +282,11 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		}
 		next := s.scanRow(table, end-len(content), end)
 		isSentence := followsBreak && next == end && table.isSentence(content, isPadded || !hasData)
-		addsRow := hasSeparator && (followsBreak || gap > 0) && (hasData || table.isCertain) && table.addsRow(content)
+		isBelow := (followsBreak || gap > 0) && (hasData || table.isCertain)
 		switch {
 		case len(s.cells) == otherWidth && !s.hasName(s.text[start:next]):
 			gap, end = 0, next
-		case hasSeparator && (addsRow || (!isSentence && s.isRow(table, content, hasData, gap))):
+		case hasSeparator && !isSentence && s.isRow(table, content, hasData, gap):
 			for i, cell := range s.cells {
 				s.readCell(cell, labels.inRow(i, len(s.cells)), nesting)
 			}
@@ -297,6 +297,8 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 				otherWidth, isPadded = 0, isPadded || s.hasPadding
 			}
 			gap, hasData, followsBreak, end = 0, true, false, next
+		case hasSeparator && isBelow && s.readAddedRow(table, content, nesting):
+			gap, end = 0, next
 		case !hasData && !table.isCertain && !table.hasPlainHeader:
 			return first, cells
 		case !hasSeparator || !hasData:
@@ -373,21 +375,32 @@ func (t embeddedTable) isSentence(line string, isPadded bool) bool {
 	return !isPadded || len(pieces) == 1 || (len(pieces) != t.width && !slices.ContainsFunc(pieces, lacksWord))
 }
 
-// addsRow reports whether a line below the table has data, even if it reads like a sentence: "I forgot Eve, 88000."
-func (t embeddedTable) addsRow(line string) bool {
-	pieces := strings.Split(groupedNumber.ReplaceAllString(line, "0"), string(t.separator))
+// readAddedRow reads the latest line, which is prose below the table, if it has data all the same: "I forgot Eve, 88000."
+func (s *rowScanner) readAddedRow(table embeddedTable, line string, nesting int) (isRow bool) {
+	pieces := strings.Split(groupedNumber.ReplaceAllString(line, "0"), string(table.separator))
+	isAligned := len(pieces) == table.width && len(s.cells) == table.width
 	for i, piece := range pieces {
-		isNamedCell := len(pieces) == t.width && t.columns.inRow(i, t.width).hasRules()
-		if isNamedCell && strings.ContainsFunc(piece, unicode.IsDigit) {
-			return true
-		}
-		number := strings.TrimFunc(piece, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-		if i > 0 && isNumber(number) && otherThanYear.MatchString(number) {
-			return true
+		if len(pieces) == table.width && table.columns.inRow(i, table.width).hasRules() {
+			isRow = isRow || strings.ContainsFunc(piece, unicode.IsDigit)
+		} else if i > 0 && bareNumber.MatchString(piece) && otherThanYear.MatchString(piece) {
+			isRow, isAligned = true, false // The sentence's own commas may have moved the number out of its column.
 		}
 	}
-	return false
+	if !isRow {
+		return false
+	}
+	for i, cell := range s.cells {
+		label := table.columns.all
+		if isAligned {
+			label = table.columns.inRow(i, table.width)
+		}
+		s.readCell(cell, label, nesting)
+	}
+	return true
 }
+
+// bareNumber matches a number with any punctuation or currency sign around it.
+var bareNumber = regexp.MustCompile(`^[^\pL\d]*\d[\d.,'’\pZ]*[^\pL\d]*$`)
 
 // otherTableWidth returns the width of a table whose header is the line from start to end, or 0 if the line may be a row.
 func (s *rowScanner) otherTableWidth(table embeddedTable, start, end int) int {
