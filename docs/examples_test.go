@@ -175,7 +175,7 @@ func TestSettingsReferenceHasEveryField(t *testing.T) {
 			loggerFields = append(loggerFields, name[1])
 		}
 	}
-	checkFieldNames(t, settings, reflect.TypeFor[agentconfig.Settings](), "yaml")
+	checkFieldNames(t, settings, reflect.TypeFor[agentconfig.Document](), "yaml")
 	checkFieldNames(t, loggerFields, reflect.TypeFor[loggerspec.Spec](), "json")
 }
 

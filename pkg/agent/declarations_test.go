@@ -43,10 +43,7 @@ func readSource(t *testing.T, dirs ...string) string {
 
 func TestSidecarReadsEverySetting(t *testing.T) {
 	// Package agentconfig interprets these for the sidecar.
-	isInterpreted := map[string]bool{
-		"TemplateID": true, "Listing": true, "Older": true, "MoreOptOutHeaders": true, "RedactSources": true,
-		"Sources": true, "ExtendedSources": true, "SamplingBySource": true,
-	}
+	isInterpreted := map[string]bool{"TemplateID": true, "Listing": true, "Older": true}
 	source := readSource(t, "agent")
 	for field := range reflect.TypeFor[agentconfig.Settings]().Fields() {
 		if !isInterpreted[field.Name] && !regexp.MustCompile(`\.`+field.Name+`\b`).MatchString(source) {

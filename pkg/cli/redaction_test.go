@@ -254,7 +254,9 @@ func (tr *traffic) store(t *testing.T, redaction redact.Options) string {
 // redactInSidecar returns the data of the sidecar's events after the same rules, as logger.redact.
 func (tr *traffic) redactInSidecar(t *testing.T) (texts []string) {
 	builder := agentevent.NewBuilder(agentconfig.Settings{
-		Redact:          agentconfig.Redact{Fields: allRedaction.Names, Values: allRedaction.Values, Patterns: allRedaction.Patterns},
+		Redact: agentconfig.RedactSources{
+			{Fields: allRedaction.Names, Values: allRedaction.Values, Patterns: allRedaction.Patterns},
+		},
 		MaxPayloadBytes: 1 << 20,
 	}, agentevent.Pod{})
 	for _, event := range tr.events {

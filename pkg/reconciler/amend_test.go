@@ -56,7 +56,7 @@ func TestAmendmentsOfTheGuidesOnlyAdd(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 
 	c.assertSinkURL("iris", "http://team.example")
-	c.assertEqual("fields", c.pollSettings("iris").Redact.Fields, []string{"bonus", "salary"})
+	c.assertEqual("fields", c.pollSettings("iris").Redact.Merged().Fields, []string{"bonus", "salary"})
 	c.assertNewPod("iris", 2, attributes{"team": "ai", "costcenter": "4711"})
 	c.assertEqual("containers of the unlogged model", len(c.deployNewImage("medical").Spec.Containers), 1)
 	c.converge()
@@ -129,7 +129,7 @@ func TestAmendmentsOfAnInferenceService(t *testing.T) {
 			c.assertConvergeUpdatesNothing()
 
 			settings := c.pollSettings(predictorName)
-			c.assertEqual("redaction", slices.Contains(settings.Redact.Fields, "salary"), test.isAmended)
+			c.assertEqual("redaction", slices.Contains(settings.Redact.Merged().Fields, "salary"), test.isAmended)
 			c.assertEqual("the attribute", settings.Metadata["site"] == "berlin", test.isAmended)
 			c.assertEqual("status.bound is 1", c.bindingStatus("b").Bound == 1, test.isAmended)
 			c.assertCondition(isvcName, v1beta1.MetadataReady, "True")
@@ -232,5 +232,5 @@ func TestBindingThatOnlyRestrictsStopsLogging(t *testing.T) {
 	c.put(NewLoggerBinding(bindingName, "spec: {subject: {selector: null, name: iris}}"))
 	c.assertConvergeUpdatesNothing()
 	c.assertSinkURL("iris", defaultBrokerURL)
-	c.assertEqual("rules", c.pollSettings("iris").Redact, agentconfig.Redact{Fields: []string{"salary"}})
+	c.assertEqual("rules", c.pollSettings("iris").Redact.Merged(), agentconfig.Redact{Fields: []string{"salary"}})
 }

@@ -128,7 +128,7 @@ func TestStatusNamesTheRevisionThatIgnoresSources(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "attributes from the response")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
-	c.assertEqual("scale", c.pollSettings("iris").Sources["a"].Scale, int32(10))
+	c.assertEqual("scale", c.pollSettings("iris").Attributes[0].Scale, int32(10))
 }
 
 func TestStatusSaysThatAnEarlierSidecarOmitsBodies(t *testing.T) {
@@ -151,5 +151,5 @@ func TestStatusNamesTheRevisionThatIgnoresAWildcard(t *testing.T) {
 	c.patchBinding(bindingName, "spec: {logger: {metadata: [{attribute: a, responseField: results.*.flagged}]}}")
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "whose path has *")
-	c.assertEqual("path", c.pollSettings("iris").Sources["a"].ResponseField, "results.*.flagged")
+	c.assertEqual("path", c.pollSettings("iris").Attributes[0].ResponseField, "results.*.flagged")
 }

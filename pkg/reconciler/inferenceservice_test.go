@@ -165,11 +165,11 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 	}, {
 		name:       "opt-out header",
 		isvcPatch:  Logger("payloadOptOutHeader: X-No-Log"),
-		wantChange: "PayloadOptOutHeader: X-No-Log",
+		wantChange: "OptOutHeaders: [X-No-Log]",
 	}, {
 		name:       "redact",
 		isvcPatch:  Logger("redact: {values: [email]}"),
-		wantChange: "{Payload: All, Redact: {Values: [email]}}",
+		wantChange: "{Payload: All, Redact: [{Values: [email]}]}",
 	}, {
 		name:       "profile",
 		isvcPatch:  Logger("profile: kserve"),

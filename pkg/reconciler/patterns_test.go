@@ -33,7 +33,7 @@ func TestPatternsOfAllBindingsShareOneLimit(t *testing.T) {
 	c.assertConvergeUpdatesNothing()
 	settings := c.pollSettings("iris")
 	c.assertEqual("payload above the limit", settings.Payload, agentconfig.PayloadNone)
-	c.assertEqual("patterns", settings.Redact.Patterns, []string{"PATTERNS_TOO_LARGE=(?s).+"})
+	c.assertEqual("patterns", settings.Redact.Merged().Patterns, []string{"PATTERNS_TOO_LARGE=(?s).+"})
 	c.assertSinkURL("iris", defaultBrokerURL)
 	c.assertCondition(bindingName, v1beta1.LoggerValid, "False/PatternsTooLarge", "send no bodies")
 	c.assertCondition("privacy", v1beta1.LoggerValid, "False/PatternsTooLarge", "iris", "100000")

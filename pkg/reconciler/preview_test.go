@@ -230,7 +230,7 @@ func findLacking(a, b *agentconfig.Settings) (kinds []string) {
 // hidden lists the samples of data that the settings keep in the pod.
 func hidden(s *agentconfig.Settings) sets.Set[string] {
 	samples := sets.New[string]()
-	for _, header := range s.OptOutHeaders() {
+	for _, header := range s.OptOutHeaders {
 		samples.Insert("payloadOptOutHeader " + strings.ToLower(header))
 	}
 	for _, source := range s.Restrictions().Redact {

@@ -39,8 +39,8 @@ func TestMountedKeySparesTheRevision(t *testing.T) {
 	c.putExample("pseudonyms.md", "pseudonyms")
 	c.assertConvergeUpdatesNothing()
 	settings := c.pollSettings("iris")
-	c.assertEqual("pseudonyms", settings.Redact.Pseudonyms, []string{"userid", "sessionid"})
-	c.assertEqual("header", settings.Sources["userid"].Header, "X-User")
+	c.assertEqual("pseudonyms", settings.Redact.Pseudonyms(), []string{"userid", "sessionid"})
+	c.assertEqual("header", settings.Attributes[0].Header, "X-User")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 	c.assertCondition("pseudonyms", apis.ConditionReady, "True")
 
@@ -59,7 +59,7 @@ func TestAmendmentWithoutMountCreatesNoRevision(t *testing.T) {
 	c.putExample("pseudonyms.md", "pseudonyms")
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/PseudonymKeyMissing", "sidenote-pseudonyms")
-	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms, []string{"userid", "sessionid"})
+	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms(), []string{"userid", "sessionid"})
 	c.assertCondition("pseudonyms", apis.ConditionReady, "False", "models/iris", "Revision iris-00002", "drop the attributes")
 
 	c.deployNewImage("iris")
@@ -120,7 +120,7 @@ func TestAmendmentNamesThePseudonymsThatNoLoggerHas(t *testing.T) {
 	c.patchBinding("pseudonyms", "spec: {logger: {redact: {pseudonyms: [user, session, customer]}}}")
 	c.assertConvergeUpdatesNothing()
 	// An earlier sidecar knows only the long names.
-	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms, []string{"user", "session", "customer", "userid", "sessionid"})
+	c.assertEqual("pseudonyms", c.pollSettings("iris").Redact.Pseudonyms(), []string{"user", "session", "customer", "userid", "sessionid"})
 	c.assertCondition("pseudonyms", v1beta1.LoggerValid, "False/Ignored", `"customer" is not an attribute`)
 	c.assertEqual("problems", len(c.bindingStatus("pseudonyms").Problems), 1)
 	c.assertCondition("pseudonyms", apis.ConditionReady, "True")

@@ -34,7 +34,7 @@ func TestClusterRedactsWhileEachTeamKeepsItsSink(t *testing.T) {
 
 	c.assertSinkURL("iris", "http://team.example")
 	c.assertEqual("payload", c.pollSettings("iris").Payload, agentconfig.PayloadAll)
-	c.assertEqual("rules", c.pollSettings("iris").Redact,
+	c.assertEqual("rules", c.pollSettings("iris").Redact.Merged(),
 		agentconfig.Redact{Fields: []string{"salary"}, Values: []string{"email"}, Patterns: []string{"BADGE=B[0-9]+"}})
 	c.assertCondition("a-privacy", apis.ConditionReady, "True")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
@@ -56,11 +56,11 @@ func TestOptOutSurvivesANewBinding(t *testing.T) {
 	c.patchBinding(bindingName, "spec: {logger: {payloadOptOutHeader: X-No-Log}}")
 	c.put(NewLoggerBinding("a-new", "spec: {logger: {payloadOptOutHeader: X-Private}}"))
 	c.converge()
-	c.assertEqual("headers", c.pollSettings("iris").OptOutHeaders(), []string{"X-Private", "X-No-Log"})
+	c.assertEqual("headers", c.pollSettings("iris").OptOutHeaders, []string{"X-Private", "X-No-Log"})
 
 	c.put(NewClusterBinding("audit", withSink))
 	c.converge()
-	c.assertEqual("headers under an audit", len(c.pollSettings("iris").OptOutHeaders()), 0)
+	c.assertEqual("headers under an audit", len(c.pollSettings("iris").OptOutHeaders), 0)
 	c.assertCondition(bindingName, apis.ConditionReady, "False", "despite payloadOptOutHeader in this binding")
 }
 
@@ -72,8 +72,8 @@ func TestClusterRestrictsInferenceServices(t *testing.T) {
 
 	settings := c.pollSettings(predictorName)
 	c.assertEqual("payload", settings.Payload, agentconfig.PayloadAll)
-	c.assertEqual("fields", settings.Redact.Fields, []string{"salary"})
-	c.assertEqual("header", settings.PayloadOptOutHeader, "X-No-Log")
+	c.assertEqual("fields", settings.Redact.Merged().Fields, []string{"salary"})
+	c.assertEqual("header", settings.OptOutHeaders, []string{"X-No-Log"})
 	c.assertCondition("privacy", apis.ConditionReady, "True")
 	isvc := c.listers.Indexer(new(v1beta1.InferenceService)).List()[0].(*v1beta1.InferenceService)
 	c.assertEqual("restrictions", isvc.Status.Logger.Restrictions,

@@ -42,7 +42,7 @@ func describeDocumented(t *testing.T) description {
 	d.addExports(t)
 	d.addChartValues(t)
 	d.addCRDDetails(t)
-	d.addTaggedKeys("setting ", "yaml", reflect.TypeFor[agentconfig.Settings]())
+	d.addTaggedKeys("setting ", "yaml", reflect.TypeFor[agentconfig.Document]())
 
 	for _, name := range findAll(t, "config/monitoring/rules.yaml", `- alert: (\w+)`) {
 		d.add("alert %s", name)

@@ -145,7 +145,7 @@ type SettingsStatus struct {
 	RequestAttributes []string `json:"requestAttributes,omitempty"`
 	// UnknownFields describes the fields that the agent does not know. In hand-written settings, they turn off bodies.
 	// In the settings of a controller, which may be newer than the agent, only one under redact does, and Payload is
-	// then agentconfig.PayloadRestricted.
+	// then one for which LacksRules is true.
 	UnknownFields []string `json:"unknownFields,omitempty"`
 
 	// Polling is true if the agent polls for dynamic settings.

@@ -37,15 +37,15 @@ type ReportRules struct {
 	SamplingBy    int `json:"samplingBy"`
 }
 
-func newReportRules(settings agentconfig.Settings, rules []redaction.Rule) ReportRules {
+func newReportRules(settings agentconfig.State, rules []redaction.Rule) ReportRules {
 	r := ReportRules{
 		Payload: settings.Payload, Mode: cmp.Or(settings.Mode, agentconfig.ModeAll), UsageEvents: settings.UsageEvents,
 		SamplingPercent: cmp.Or(settings.Sampling.Percent, 100),
 		SamplingOf:      cmp.Or(settings.Sampling.Of, agentconfig.SampleExchanges),
 		Unconfirmed:     settings.IsUnconfirmed,
 		Redact:          make(map[redaction.RuleType][]string),
-		Patterns:        len(settings.Redact.Patterns),
-		OptOutHeaders:   len(settings.OptOutHeaders()),
+		Patterns:        len(settings.Redact.Merged().Patterns),
+		OptOutHeaders:   len(settings.OptOutHeaders),
 		SamplingBy:      min(len(settings.Sampling.By), 1),
 	}
 	if r.Payload != agentconfig.PayloadAll && r.Payload != agentconfig.PayloadUnconfirmed {

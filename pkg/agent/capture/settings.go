@@ -194,11 +194,11 @@ func (c *Capture) recordSettingsError(err error) {
 // applySettings reconfigures the recorder and the sender with the current settings.
 func (c *Capture) applySettings() {
 	settings := c.currentSettings()
-	builder := event.NewBuilder(settings, c.env.Pod)
+	builder := c.newBuilder(settings)
 	// Restrict first, because the same settings may bring the address that the pending events wait for.
 	c.restrictPending(settings)
 	builder.CountRules(c.redacted.count)
-	c.recorder.Configure(settings, builder)
+	c.recorder.Configure(settings.Settings, builder)
 
 	// Settings that turn logging off do not name a sink. The sender keeps its configuration, so that the pending events
 	// and the final report still go to the previous sink.
@@ -207,14 +207,20 @@ func (c *Capture) applySettings() {
 		if settings.Profile == agentconfig.ProfileKServe {
 			builder = nil // KServe's logger has no report events.
 		}
-		c.switchDelivery(settings, builder, rules)
+		c.switchDelivery(settings.Settings, builder, rules)
 	}
-	lacksKey := len(c.settingsStore.Current().Redact.Pseudonyms) > 0 && c.keyErr != nil
+	lacksKey := len(c.settingsStore.Current().Redact.Pseudonyms()) > 0 && c.keyErr != nil
 	if lacksKey {
 		c.logger.Error("redact.pseudonyms has no key; dropping those attributes and masking their fields", zap.Error(c.keyErr))
 	}
 	c.settingsStatus.recordApplied(time.Now(), settings, c.settingsSource, lacksKey)
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
+}
+
+func (c *Capture) newBuilder(state agentconfig.State) *event.Builder {
+	pod := c.env.Pod
+	pod.IsUnconfirmed = state.IsUnconfirmed
+	return event.NewBuilder(state.Settings, pod)
 }
 
 func (c *Capture) deliveryConfig() delivery.Config {
@@ -224,7 +230,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 	return delivery.Config{
 		Sink:            settings.Sink,
 		NewSinkDelay:    cmp.Or(c.env.PollInterval, defaultPollInterval),
-		Builder:         event.NewBuilder(settings, c.env.Pod),
+		Builder:         c.newBuilder(settings),
 		Delivery:        settings.Delivery,
 		MaxConnsPerSink: c.env.MaxConnsPerSink,
 		OnSent:          c.env.OnSent,

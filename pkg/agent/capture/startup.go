@@ -36,7 +36,7 @@ const (
 
 // currentSettings returns the settings in effect. They allow no bodies while the settings file is not known, because it
 // may restrict them.
-func (c *Capture) currentSettings() agentconfig.Settings {
+func (c *Capture) currentSettings() agentconfig.State {
 	settings := c.settingsStore.Current()
 	switch {
 	case c.fileState == fileTooLarge:

@@ -35,7 +35,7 @@ func (t *settingsTracker) snapshot() admin.SettingsStatus {
 }
 
 func (t *settingsTracker) recordApplied(
-	now time.Time, settings agentconfig.Settings, source admin.SettingsSource, lacksKey bool,
+	now time.Time, settings agentconfig.State, source admin.SettingsSource, lacksKey bool,
 ) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -45,7 +45,7 @@ func (t *settingsTracker) recordApplied(
 	t.status.Mode = cmp.Or(settings.Mode, agentconfig.ModeAll)
 	t.status.Payload = settings.Payload
 	t.status.Profile = cmp.Or(settings.Profile, agentconfig.ProfileSidenote)
-	t.status.AllowsOptOut = settings.PayloadOptOutHeader != ""
+	t.status.AllowsOptOut = len(settings.OptOutHeaders) > 0
 	t.status.Redacts = !settings.Redact.IsZero()
 	t.status.LacksPseudonymKey = lacksKey
 	t.status.UnknownFields = settings.UnknownFields

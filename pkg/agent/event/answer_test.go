@@ -35,8 +35,8 @@ func TestRequestLeavesRoomForAttributesFromTheResponse(t *testing.T) {
 
 func TestErrorDoesNotQuoteACredentialInAnAttribute(t *testing.T) {
 	settings := agentconfig.Settings{Payload: agentconfig.PayloadAll, MaxPayloadBytes: 1 << 10}
-	settings.AddSource("challenge", metadata.Source{ResponseHeader: "WWW-Authenticate"})
-	settings.AddSource("reason", metadata.Source{ResponseField: "reason"})
+	settings.SetSource("challenge", metadata.Source{ResponseHeader: "WWW-Authenticate"})
+	settings.SetSource("reason", metadata.Source{ResponseField: "reason"})
 	for _, profile := range []agentconfig.Profile{agentconfig.ProfileSidenote, agentconfig.ProfileKServe} {
 		settings.Profile, settings.LogsAllResponses = profile, true
 		builder := event.NewBuilder(settings, event.Pod{})

@@ -152,11 +152,11 @@ func TestEventOverheadCoversHeapUsage(t *testing.T) {
 
 func TestKServeProfileExtensions(t *testing.T) {
 	builder := event.NewBuilder(agentconfig.Settings{
-		Service:  "m",
-		Profile:  agentconfig.ProfileKServe,
-		Mode:     agentconfig.ModeRequest,
-		Metadata: map[string]string{"team": "東京"},
-		Headers:  map[string]string{"user": "x-user"},
+		Service:    "m",
+		Profile:    agentconfig.ProfileKServe,
+		Mode:       agentconfig.ModeRequest,
+		Metadata:   map[string]string{"team": "東京"},
+		Attributes: []agentconfig.MappedAttribute{{Name: "user", Header: "x-user"}},
 	}, event.Pod{})
 	request := httptest.NewRequest(http.MethodPost, "/v1/models/m:predict", nil)
 	request.Header.Set("X-User", "a b")

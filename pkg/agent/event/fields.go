@@ -158,13 +158,13 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.MappedAttribute, 
 // response, a client could keep its answer from a Trigger by sending long values.
 func (b *Builder) bytesToLeave(source agentconfig.MappedAttribute) (size int) {
 	const bytesPerResponseAttribute = 128
-	if slices.Contains(b.settings.ReservedAttributes, source.Name) {
+	if source.IsReserved {
 		return 0
 	}
 	if !source.IsResponse() {
 		size = min(bytesPerResponseAttribute*len(b.responseAttributes), metadata.ReservedBytes)
 	}
-	if len(b.settings.ReservedAttributes) > 0 {
+	if slices.ContainsFunc(b.settings.Attributes, func(a agentconfig.MappedAttribute) bool { return a.IsReserved }) {
 		size += metadata.ReservedBytes
 	}
 	return size

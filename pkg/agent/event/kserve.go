@@ -82,7 +82,7 @@ func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Excha
 // kserveHeaders returns the sorted, canonical names of the headers for the metadata extension.
 func kserveHeaders(settings agentconfig.Settings) []string {
 	names := slices.Clone(settings.KServeHeaders)
-	for _, attribute := range settings.MappedAttributes() {
+	for _, attribute := range settings.Attributes {
 		if attribute.Header != "" && !attribute.CountsTokens() { // Only its scale keeps a secret out.
 			names = append(names, attribute.Header)
 		}

@@ -80,7 +80,6 @@ func TestHeadersFitEveryBroker(t *testing.T) {
 				Profile:          profile,
 				Payload:          agentconfig.PayloadAll,
 				Metadata:         make(map[string]string),
-				Headers:          make(map[string]string),
 			}
 			path := "/" + strings.ReplaceAll(randomValue(rng), " ", "x") + "/v1/chat/completions"
 			request := httptest.NewRequest(http.MethodPost, "/", nil)
@@ -99,7 +98,7 @@ func TestHeadersFitEveryBroker(t *testing.T) {
 					settings.Metadata[name] = want[name]
 					continue
 				}
-				settings.Headers[name] = name
+				settings.SetSource(name, metadata.Source{Header: name})
 				request.Header.Set(name, want[name])
 			}
 
@@ -169,7 +168,10 @@ func TestOmittedAttributes(t *testing.T) {
 	}
 	for name, test := range tests {
 		headers := map[string]string{"user": "User"}
-		settings := agentconfig.Settings{Service: "m", Metadata: test.metadata, Headers: headers}
+		settings := agentconfig.Settings{Service: "m", Metadata: test.metadata}
+		for name, header := range headers {
+			settings.SetSource(name, metadata.Source{Header: header})
+		}
 		builder := event.NewBuilder(settings, event.Pod{})
 		request := httptest.NewRequest(http.MethodPost, test.target, nil)
 		request.Header.Set("User", test.user)

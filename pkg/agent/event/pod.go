@@ -24,6 +24,8 @@ type Pod struct {
 	Instance string
 	// PseudonymKey is the key for redact.pseudonyms, or nil.
 	PseudonymKey *pseudonym.Key
+	// IsUnconfirmed is true while the sidecar follows its arguments, because its controller has not answered yet.
+	IsUnconfirmed bool
 }
 
 // ReadPod reads the environment variables of a sidecar or of queue-proxy. namespace applies if they name none.

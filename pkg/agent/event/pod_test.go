@@ -39,7 +39,7 @@ func TestReadPod(t *testing.T) {
 
 func TestReadPodSetsEveryField(t *testing.T) {
 	pod := event.ReadPod(func(string) string { return "value" }, "shop")
-	pod.Instance, pod.PseudonymKey = "chosen by the sidecar", testKey
+	pod.Instance, pod.PseudonymKey, pod.IsUnconfirmed = "chosen by the sidecar", testKey, true
 	for field, value := range reflect.ValueOf(pod).Fields() {
 		if value.IsZero() {
 			t.Errorf("ReadPod does not set %s", field.Name)

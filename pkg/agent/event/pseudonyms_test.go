@@ -37,9 +37,9 @@ var testKey, _ = pseudonym.ParseKey([]byte("made-up-key-of-at-least-32-bytes-012
 
 func builderWithKey(t testing.TB, settingsYAML string, key *pseudonym.Key) *event.Builder {
 	t.Helper()
-	settings, err := agentconfig.ParseSettings([]byte(settingsYAML))
-	if err != nil || len(settings.UnknownFields) > 0 {
-		t.Fatalf("%s: got %v and the unknown fields %q", settingsYAML, err, settings.UnknownFields)
+	settings, unknownFields, err := agentconfig.Settings{}.Override([]byte(settingsYAML))
+	if err != nil || len(unknownFields) > 0 {
+		t.Fatalf("%s: got %v and the unknown fields %q", settingsYAML, err, unknownFields)
 	}
 	settings.Payload = cmp.Or(settings.Payload, agentconfig.PayloadAll)
 	settings.MaxPayloadBytes = cmp.Or(settings.MaxPayloadBytes, 1<<20)

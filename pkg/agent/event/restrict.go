@@ -37,21 +37,21 @@ type Origin struct {
 }
 
 // newOrigin returns the Origin of the events of settings, without Headers.
-func newOrigin(s *agentconfig.Settings) Origin {
+func newOrigin(s *agentconfig.Settings, isUnconfirmed bool) Origin {
 	names := slices.Sorted(maps.Keys(s.Metadata))
-	for _, attribute := range s.MappedAttributes() {
+	for _, attribute := range s.Attributes {
 		names = append(names, attribute.Name)
 	}
-	var rules any = s.Redact // Spools store this digest, so rules without exceptions keep their form.
+	var rules any = s.Redact.Merged() // Spools store this digest, so rules without exceptions keep their form.
 	if sources := s.Restrictions().Redact; sources.HasExceptions() {
 		rules = sources
 	}
 	return Origin{
-		Restrictions: digest(s.Payload, s.OptOutHeaders(), rules, s.Paths, s.Mode, s.DeniedValues, s.DeniedHeaders,
-			s.KServeHeaders, names, s.IsUnconfirmed),
+		Restrictions: digest(s.Payload, s.OptOutHeaders, rules, s.Paths, s.Mode, s.DeniedValues, s.DeniedHeaders,
+			s.KServeHeaders, names, isUnconfirmed),
 		Redaction:     digest(rules),
 		Attributes:    names,
-		IsUnconfirmed: s.IsUnconfirmed,
+		IsUnconfirmed: isUnconfirmed,
 	}
 }
 
@@ -137,9 +137,7 @@ func (b *Builder) isRedacted(origin Origin) bool {
 	if origin.Redaction == b.origin.Redaction {
 		return true
 	}
-	strictRules := b.settings.Redact
-	strictRules.Keep = nil
-	return origin.Redaction == digest(strictRules)
+	return origin.Redaction == digest(b.settings.Redact.Merged())
 }
 
 // findBan returns the Omitted* reason if b's settings forbid the body of e, and otherwise an empty string.
@@ -155,7 +153,7 @@ func (b *Builder) findBan(e *Event, origin Origin) string {
 	switch {
 	case b.settings.Mode == excludedMode && KindOf(e.Type()).HasBody, !isSelected, isPathUnknown:
 		return OmittedPolicy
-	case slices.ContainsFunc(b.settings.OptOutHeaders(), origin.hasHeader):
+	case slices.ContainsFunc(b.settings.OptOutHeaders, origin.hasHeader):
 		return OmittedPolicy
 	default:
 		return b.payloadBan()
@@ -179,7 +177,7 @@ func (b *Builder) payloadBan() string {
 func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
 	fromBody := bodyFields(e)
 	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.
-	isFromController := b.settings.TemplateID != "" && !b.settings.IsUnconfirmed
+	isFromController := b.settings.TemplateID != "" && !b.pod.IsUnconfirmed
 	mayUnlist := isFromController || extension(e, cloudevent.AgentInstance) == b.pod.Instance
 
 	isForbidden := func(a Attribute) bool {

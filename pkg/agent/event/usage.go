@@ -93,7 +93,7 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 		specific = appendAttribute(specific, cloudevent.Auxiliary, "true")
 	}
 	ban := b.payloadBan()
-	if b.settings.IsUnconfirmed || ban == OmittedSettings {
+	if b.pod.IsUnconfirmed || ban == OmittedSettings {
 		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
 	}
 

@@ -35,9 +35,9 @@ func TestUsageEventNamesUnreadTokens(t *testing.T) {
 }
 
 func TestControllerConfirmsAWaitingUsageEvent(t *testing.T) {
-	arguments := agentconfig.Settings{UsageEvents: true, IsUnconfirmed: true, Metadata: map[string]string{"cost": "9999"}}
+	arguments := agentconfig.Settings{UsageEvents: true, Metadata: map[string]string{"cost": "9999"}}
 	settings := agentconfig.Settings{TemplateID: "t", Metadata: map[string]string{"cost": "4712"}}
-	e, origin := buildUsage(event.NewBuilder(arguments, event.Pod{}))
+	e, origin := buildUsage(event.NewBuilder(arguments, event.Pod{IsUnconfirmed: true}))
 	confirmed := event.NewBuilder(settings, event.Pod{}).Restrict(e, origin).Event
 
 	if e.Extensions()["sidenoteunconfirmed"] != "true" || !strings.Contains(string(e.Data()), "9999") {

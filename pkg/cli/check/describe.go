@@ -37,13 +37,13 @@ func describeEvents(settings agentconfig.Settings) string {
 	if len(settings.Paths) > 0 {
 		description += "; paths " + strings.Join(settings.Paths, " ")
 	}
-	if headers := settings.OptOutHeaders(); len(headers) > 0 {
+	if headers := settings.OptOutHeaders; len(headers) > 0 {
 		description += "; the header " + strings.Join(headers, " or ") + " omits bodies"
 	}
-	if rules := strings.Join(settings.Redact.Names(), ", "); rules != "" && settings.Payload != agentconfig.PayloadNone {
+	if rules := strings.Join(settings.Redact.Merged().Names(), ", "); rules != "" && settings.Payload != agentconfig.PayloadNone {
 		description += "; redacts " + rules
 	}
-	if names := settings.Redact.Pseudonyms; len(names) > 0 {
+	if names := settings.Redact.Pseudonyms(); len(names) > 0 {
 		description += "; pseudonyms for " + strings.Join(names, ", ")
 	}
 	return description

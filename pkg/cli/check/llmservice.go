@@ -168,7 +168,7 @@ func (m *llmModel) setSettings(s *Snapshot) {
 			m.Logger = "ConfigMap " + llmConfigName
 		}
 	}
-	m.Settings = store.Current()
+	m.Settings, m.unknownFields = store.Current().Settings, store.Current().UnknownFields
 	// Drop empty attributes, as the sidecar does. They come from annotations that the model lacks.
 	maps.DeleteFunc(m.Settings.Metadata, func(_, value string) bool { return value == "" })
 }

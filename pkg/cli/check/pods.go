@@ -30,6 +30,8 @@ type podModel struct {
 	container string
 	// config is what the agent's arguments say.
 	config agentconfig.Config
+	// unknownFields are those of the arguments and of a settings file, if that was read.
+	unknownFields []string
 	// pods are the model's pods, except those that have ended or are terminating.
 	pods []*corev1.Pod
 }
@@ -318,7 +320,7 @@ func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) 
 
 // checkUnknownFields warns of unknown settings that come from outside the sidecar's arguments, such as from a file.
 func (m *podModel) checkUnknownFields() []Result {
-	fields := slices.Clone(m.Settings.UnknownFields)
+	fields := slices.Clone(m.unknownFields)
 	for _, reported := range m.reportedSettings() {
 		fields = append(fields, reported.UnknownFields...)
 	}
@@ -326,7 +328,7 @@ func (m *podModel) checkUnknownFields() []Result {
 
 	var results []Result
 	for _, field := range slices.Compact(fields) {
-		if !slices.Contains(m.config.Settings.UnknownFields, field) {
+		if !slices.Contains(m.config.UnknownFields, field) {
 			results = append(results, warningf("the sidecar's settings have the %s", field).
 				withRemedy("Correct it in the ConfigMap, file or variable. Until then, bodies are omitted."))
 		}

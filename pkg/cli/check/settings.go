@@ -62,7 +62,7 @@ func (m *managedModel) checkIgnoredFields() (results []Result, revisions sets.Se
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
 		}
 		settings, effect := m.Agents[index].Status.Settings, "ignores the"
-		if settings.Payload == agentconfig.PayloadRestricted || settings.Payload == agentconfig.PayloadExtended {
+		if settings.Payload.LacksRules() {
 			effect = "sends no bodies, because it does not know all of redact; it reports the"
 		}
 		results = append(results, warningf("the sidecar of %s is older than the controller, and %s %s",

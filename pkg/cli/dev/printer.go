@@ -356,7 +356,7 @@ func formatMissingFields(m *model, event *cloudevents.Event) string {
 		return ""
 	}
 	var missing []string
-	for _, attribute := range m.Settings.MappedAttributes() {
+	for _, attribute := range m.Settings.Attributes {
 		if attribute.ResponseField != "" && extension(event, attribute.Name) == "" {
 			missing = append(missing, attribute.Name+" (responseField: "+attribute.ResponseField+")")
 		}

@@ -90,7 +90,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 			SettingsRoot:          root.PublicKey,
 			Audience:              tokenAudience(s.Sink),
 			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),
-			MountsPseudonymKey:    cfg.Agent.MountsPseudonymKey || len(settings.Redact.Pseudonyms) > 0,
+			MountsPseudonymKey:    cfg.Agent.MountsPseudonymKey || len(settings.Redact.Pseudonyms()) > 0,
 			MultiContainerProbing: features.MultiContainerProbing == servingconfig.Enabled,
 			Resources:             s.Logger.Resources,
 			Spool:                 s.Logger.Spool,

@@ -23,7 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
@@ -157,7 +156,7 @@ func (s *subject) evaluateAmendment(
 		if mismatch := sidecar.FindPseudonymMismatch(name, agent, s.desiredAgent); mismatch != nil && needsKey {
 			keyless = cmp.Or(keyless, mismatch)
 			s.problems.Add(v1beta1.AgentCurrent, mismatch.Reason, mismatch.Err)
-		} else if needsKey && isTooOldForPseudonyms(agent, s.desiredAgent.Settings) {
+		} else if needsKey && s.desiredAgent.Settings.IgnoresPseudonymizedField(agent.SettingsVersion) {
 			s.desiredAgent.ReportIgnoredFields(name, agent, "create a new Revision", s.problems)
 		}
 	}
@@ -192,11 +191,4 @@ func (s *subject) evaluateAmendment(
 	status = s.newStatus(b, result)
 	status.Problems = s.problems.Statuses()
 	return status, isLogged
-}
-
-// isTooOldForPseudonyms reports whether an agent ignores an attribute that needs a pseudonym, and so omits all bodies.
-func isTooOldForPseudonyms(agent *sidecar.ContainerOptions, settings agentconfig.Settings) bool {
-	ignored := settings.FieldsNewerThan(agent.SettingsVersion)
-	settings.Redact.Pseudonyms = nil
-	return !slices.Equal(ignored, settings.FieldsNewerThan(agent.SettingsVersion))
 }

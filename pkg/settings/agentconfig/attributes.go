@@ -8,7 +8,6 @@ package agentconfig
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -19,60 +18,55 @@ import (
 type MappedAttribute struct {
 	Name string
 	metadata.Source
+	// IsReserved means that the other attributes leave metadata.ReservedBytes free for it.
+	IsReserved bool
 }
 
-// MappedAttributes returns Headers, Fields and then Sources as one list, each sorted by name.
-func (s Settings) MappedAttributes() []MappedAttribute {
-	var attributes []MappedAttribute
-	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
-		attributes = append(attributes, MappedAttribute{Name: name, Header: s.Headers[name]})
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
-		attributes = append(attributes, MappedAttribute{Name: name, Field: s.Fields[name]})
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.Sources)) {
-		attributes = append(attributes, MappedAttribute{Name: name, Source: s.Sources[name]})
-	}
-	return attributes
-}
+// The forms of a source, in the order of Settings.Attributes.
+const (
+	headerForm = iota
+	fieldForm
+	longForm
+)
 
-// Source returns the source of the named attribute, if that is one of MappedAttributes.
-func (s *Settings) Source(name string) (source metadata.Source, exists bool) {
-	source = cmp.Or(s.Sources[name], metadata.Source{Header: s.Headers[name], Field: s.Fields[name]})
-	return source, source != metadata.Source{}
-}
-
-// AddSource adds one of MappedAttributes. It uses the short forms if it can, because every sidecar knows them.
-func (s *Settings) AddSource(name string, source metadata.Source) {
+func formOf(source metadata.Source) int {
 	switch source {
 	case metadata.Source{Header: source.Header}:
-		put(&s.Headers, name, http.CanonicalHeaderKey(source.Header))
+		return headerForm
 	case metadata.Source{Field: source.Field}:
-		put(&s.Fields, name, source.Field)
+		return fieldForm
 	default:
-		put(&s.Sources, name, source)
+		return longForm
 	}
 }
 
-// RemoveSource removes one of MappedAttributes.
-func (s *Settings) RemoveSource(name string) {
-	delete(s.Headers, name)
-	delete(s.Fields, name)
-	delete(s.Sources, name)
-}
-
-func put[V any](values *map[string]V, name string, value V) {
-	if *values == nil {
-		*values = make(map[string]V)
+// Source returns the source of the named attribute, if that is one of Attributes.
+func (s *Settings) Source(name string) (source metadata.Source, exists bool) {
+	for i := range s.Attributes {
+		if s.Attributes[i].Name == name {
+			return s.Attributes[i].Source, true
+		}
 	}
-	(*values)[name] = value
+	return source, false
 }
 
-// SentAttributes returns the MappedAttributes that events can carry. A field needs bodies, and a client cannot override
+// SetSource adds or replaces one of Attributes. Plain headers come first, then plain fields, each sorted by name.
+func (s *Settings) SetSource(name string, source metadata.Source) {
+	if formOf(source) == headerForm {
+		source.Header = http.CanonicalHeaderKey(source.Header)
+	}
+	others := slices.DeleteFunc(slices.Clone(s.Attributes), func(a MappedAttribute) bool { return a.Name == name })
+	s.Attributes = append(others, MappedAttribute{Name: name, Source: source})
+	slices.SortFunc(s.Attributes, func(a, b MappedAttribute) int {
+		return cmp.Or(formOf(a.Source)-formOf(b.Source), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// SentAttributes returns the Attributes that events can carry. A field needs bodies, and a client cannot override
 // Metadata.
 func (s Settings) SentAttributes() []MappedAttribute {
 	hasBodies := s.Payload == "" || s.Payload == PayloadAll
-	return slices.DeleteFunc(s.MappedAttributes(), func(attribute MappedAttribute) bool {
+	return slices.DeleteFunc(slices.Clone(s.Attributes), func(attribute MappedAttribute) bool {
 		_, isFixed := s.Metadata[attribute.Name]
 		return isFixed || (attribute.Path() != "" && !hasBodies)
 	})

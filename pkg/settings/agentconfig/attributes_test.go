@@ -25,8 +25,8 @@ func TestInvalidSources(t *testing.T) {
 		"{sources: {a: {baggage: a}}, headers: {a: A}}":                      "several sources",
 		"{sources: {a: {responseHeader: A}}, sampling: {percent: 1, by: a}}": "sampled on arrival",
 	} {
-		got, err := agentconfig.ParseSettings([]byte(settings))
-		if message := fmt.Sprint(err, got.UnknownFields); !strings.Contains(message, want) {
+		_, unknownFields, err := agentconfig.Settings{}.Override([]byte(settings))
+		if message := fmt.Sprint(err, unknownFields); !strings.Contains(message, want) {
 			t.Errorf("%s: got %s, want %s", settings, message, want)
 		}
 	}
@@ -44,7 +44,7 @@ func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
 		t.Errorf("got the sampling %+v and the error %v", decoded.Sampling, err)
 	}
 	earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("sources", "x", "samplingBySource", "y").Replace(encoded)))
-	if err != nil || len(earlier.MappedAttributes()) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
+	if err != nil || len(earlier.Attributes) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
 		t.Errorf("got %+v and the error %v", earlier, err)
 	}
 
@@ -64,14 +64,14 @@ func TestEarlierSidecarsSeeNothingOfExtendedSources(t *testing.T) {
 		}
 		encoded := string(settings.Marshal())
 		decoded, err := agentconfig.ParseSettings([]byte(encoded))
-		isSame := len(settings.MappedAttributes()) == 6 &&
-			slices.Equal(decoded.MappedAttributes(), settings.MappedAttributes())
+		isSame := len(settings.Attributes) == 6 &&
+			slices.Equal(decoded.Attributes, settings.Attributes)
 		if err != nil || !isSame || decoded.Payload != agentconfig.PayloadAll || string(decoded.Marshal()) != encoded {
 			t.Errorf("got %+v and the error %v from %s", decoded, err, encoded)
 		}
 
 		earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("extendedSources", "x", "Extended", "Y").Replace(encoded)))
-		if got := fmt.Sprint(earlier.MappedAttributes()); err != nil || len(earlier.MappedAttributes()) != 2 {
+		if got := fmt.Sprint(earlier.Attributes); err != nil || len(earlier.Attributes) != 2 {
 			t.Errorf("got %s and the error %v, want old and older", got, err)
 		}
 		ignored := fmt.Sprint(settings.FieldsNewerThan(2))

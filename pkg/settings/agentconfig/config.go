@@ -5,7 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package agentconfig is the contract between the control plane and the agent. It defines the command-line arguments
 // of the agent container (Config) and the dynamic settings that a running agent polls (Settings). The control plane
-// writes both and the agent reads them. The package does no I/O.
+// writes both and the agent reads them. Only this package knows their encoding (Document), and what the sidecars of
+// earlier releases need in it (skew.go). The package does no I/O.
 package agentconfig
 
 import (
@@ -13,7 +14,6 @@ import (
 	"errors"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 
 	"go.uber.org/zap/zapcore"
@@ -75,6 +75,10 @@ type Config struct {
 
 	// Settings are the initial settings. They apply until the first successful poll of SettingsURL.
 	Settings Settings
+	// UnknownFields describes the fields of --settings that this release does not know.
+	UnknownFields []string
+	// longForms names the attributes that --settings has under sources, if a file can replace that field.
+	longForms []string
 	// SettingsURL is the URL that the agent polls for the dynamic settings of its Knative Service. It ends in
 	// "<namespace>/<name>", or in "<namespace>/" if Kubernetes has not generated the name yet. It can also be a file
 	// URL, such as file:///etc/sidenote/settings. If it is empty, Settings never change. The password of an http URL is
@@ -175,16 +179,12 @@ func isValidTarget(target *url.URL) bool {
 //   - Sink, Service, InferenceService, Namespace and Component, if dynamic does not set them;
 //   - Metadata, if dynamic has none for this Revision: see Settings.Older.
 //
-// If the arguments and dynamic settings are hand-written, an unknown field turns off payloads, because it may be a
-// misspelled "payload: None". If a controller writes them, unknown fields are listed, but change nothing else,
-// because the controller may be newer than the sidecar.
+// If the arguments are hand-written, an unknown field turns off payloads, because it may be a misspelled
+// "payload: None". If a controller writes them, it changes nothing, because the controller may be newer than the sidecar.
 func (c Config) SettingsFor(dynamic *Settings) Settings {
 	settings := c.Settings
 	if dynamic != nil {
 		settings = *dynamic
-	}
-	if dynamic != nil && !c.HasController() {
-		settings.UnknownFields = slices.Concat(c.Settings.UnknownFields, dynamic.UnknownFields)
 	}
 	if dynamic != nil && c.HasController() {
 		settings.Metadata = dynamic.metadataFor(c.Settings)
@@ -198,12 +198,12 @@ func (c Config) SettingsFor(dynamic *Settings) Settings {
 		settings.Component = cmp.Or(settings.Component, c.Settings.Component)
 	}
 
-	if len(settings.UnknownFields) > 0 && !c.HasController() {
+	if len(c.UnknownFields) > 0 && !c.HasController() {
 		settings.Payload = PayloadNone
 	}
 
 	settings.ProbePath = c.ProbePath
-	settings.Redact = settings.Redact.resolveAliases() // An earlier sidecar's spool then has another digest.
+	settings.Redact = settings.Restrictions().Redact // Resolves aliases. An earlier sidecar's spool then has another digest.
 	settings.Service = cmp.Or(settings.Service, defaultEventSource)
 	settings.Payload = cmp.Or(settings.Payload, PayloadAll)
 	if settings.MaxPayloadBytes == 0 {

@@ -165,7 +165,8 @@ func Parse(args []string) (Config, []error) {
 func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	var errs []error
 	if flags.settingsYAML != "" {
-		settings, err := ParseSettings([]byte(flags.settingsYAML))
+		var document Document
+		settings, unknownFields, err := document.decode([]byte(flags.settingsYAML), Settings{})
 		if err != nil {
 			// The settings are invalid. Turn off payloads, but keep the model's names so that its events can be found,
 			// and the ID by which dynamic settings address this Revision.
@@ -176,14 +177,16 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 				Namespace:        settings.Namespace,
 				Component:        settings.Component,
 				Payload:          PayloadNone,
-				UnknownFields:    settings.UnknownFields,
 			}
 		}
-		err = errors.Join(err, settings.DiscardUnusableSinkFields(), c.reportUnknownFields(settings.UnknownFields))
+		err = errors.Join(err, settings.DiscardUnusableSinkFields(), c.reportUnknownFields(unknownFields))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("invalid --settings: %w", err))
 		}
-		c.Settings = settings
+		c.Settings, c.UnknownFields = settings, unknownFields
+		if !c.HasController() {
+			c.longForms = slices.Sorted(maps.Keys(document.Sources))
+		}
 	}
 
 	if flags.sinkURL != "" && flags.sinkURL != c.Settings.Sink.URL {
@@ -231,7 +234,7 @@ func (c Config) Args() []string {
 	if c.HasController() && len(withoutMetadata.Marshal()) > maxSettingsArgumentBytes {
 		// The sidecar gets its rules from the controller, and sends no bodies until then anyway.
 		withoutMetadata.Payload = PayloadNone
-		withoutMetadata.setRedact(c.Settings.Restrictions().Redact.matchAll())
+		withoutMetadata.Redact = c.Settings.Restrictions().Redact.matchAll()
 	}
 	if settingsYAML := string(withoutMetadata.Marshal()); settingsYAML != emptySettingsYAML {
 		args = append(args, "--settings="+settingsYAML)

@@ -26,7 +26,7 @@ func TestArgsRoundTrip(t *testing.T) {
 	want.Settings = agentconfig.Settings{
 		TemplateID:   "2f1c",
 		Metadata:     map[string]string{"team": "a=b, \"c\"", "region": "東京 50%"},
-		Headers:      map[string]string{"tenant": "X-Tenant"},
+		Attributes:   []agentconfig.MappedAttribute{{Name: "tenant", Header: "X-Tenant"}},
 		DeniedValues: []string{"^secret"},
 		Service:      "/apis/serving.knative.dev/v1/namespaces/shop/services/churn",
 		Sink: agentconfig.Destination{

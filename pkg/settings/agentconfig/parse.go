@@ -7,6 +7,7 @@ package agentconfig
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +26,7 @@ import (
 
 const (
 	referenceURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/reference/pod.md#settings"
-	// maxUnknownFields is the maximum number of unknown fields that ParseSettings reports.
+	// maxUnknownFields is the maximum number of unknown fields that Override reports.
 	maxUnknownFields = 8
 )
 
@@ -33,38 +34,35 @@ const (
 // {url:http://user:secret@host}, YAML takes the value for a part of the key.
 var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
 
-// ParseSettings decodes and validates settings in YAML. An unknown field is not an error, but is listed in
-// Settings.UnknownFields, and under redact it turns off bodies. An error names the field and its expected format, and
-// includes no value that could be a secret. Even after an error, the result has the fields that could be decoded.
+// ParseSettings is like Override for empty settings, but does not list the unknown fields.
 func ParseSettings(settingsYAML []byte) (Settings, error) {
-	return Settings{}.Override(settingsYAML)
+	settings, _, err := Settings{}.Override(settingsYAML)
+	return settings, err
 }
 
-// Override is like ParseSettings, but starts from a copy of s. Attributes are added to those of s.
-func (s Settings) Override(settingsYAML []byte) (Settings, error) {
-	var document yaml.Node
+// Override decodes a Document over a copy of s, and validates the result. Attributes are added to those of s.
+//
+// An unknown field is not an error, but under redact it turns off bodies. unknownFields has a message with a suggested
+// fix for each, up to maxUnknownFields. An error names the field and its expected format, and includes no value that
+// could be a secret. Even after an error, the result has the fields that could be decoded.
+func (s Settings) Override(settingsYAML []byte) (_ Settings, unknownFields []string, _ error) {
+	return new(s.document(nil)).decode(settingsYAML, s)
+}
+
+// decode is the one place where YAML becomes Settings. It overrides d, and takes from base what a Document cannot hold.
+func (d *Document) decode(settingsYAML []byte, base Settings) (_ Settings, unknownFields []string, _ error) {
+	var root yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(settingsYAML))
-	if err := decoder.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
+	if err := decoder.Decode(&root); err != nil && !errors.Is(err, io.EOF) {
 		// The errors of package yaml are never wrapped, because they may quote the input.
-		return Settings{}, errors.New("must be valid YAML, such as {payload: None}")
+		return Settings{}, nil, errors.New("must be valid YAML, such as {payload: None}")
 	}
-	settings := s
-	settings.Metadata = maps.Clone(s.Metadata)
-	settings.Headers = maps.Clone(s.Headers)
-	settings.Fields = maps.Clone(s.Fields)
-	settings.Sources = maps.Clone(s.Sources)
-	fields := fieldDecoder{unknownFields: slices.Clone(s.UnknownFields)}
-	err := fields.decode(&document, reflect.ValueOf(&settings).Elem(), nil)
-	settings.UnknownFields = fields.unknownFields
-	settings.decodeMovedFields()
-	switch {
-	case fields.hasUnknownRule && settings.allowsBodies():
-		settings.Payload = PayloadRestricted
-	case err == nil && settings.Payload == PayloadRestricted && settings.hasRestrictedBodies():
-		settings.Payload = PayloadAll
-	}
+	var fields fieldDecoder
+	err := fields.decode(&root, reflect.ValueOf(d).Elem(), nil)
+	d.undoSkew(fields.hasUnknownRule, err == nil)
+	settings := d.applyTo(base)
 	if err != nil {
-		return settings, err
+		return settings, fields.unknownFields, err
 	}
 
 	// Reject input after the first YAML document, or "{service: chat}, payload: None" would silently lose a field.
@@ -72,10 +70,11 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 		var rest any
 		err := decoder.Decode(&rest)
 		if errors.Is(err, io.EOF) {
-			return settings, settings.Validate()
+			return settings, fields.unknownFields, cmp.Or(d.validateRedact(), settings.Validate())
 		}
 		if err != nil || rest != nil {
-			return settings, errors.New("must be one map with all fields, such as {service: chat, payload: None}")
+			return settings, fields.unknownFields,
+				errors.New("must be one map with all fields, such as {service: chat, payload: None}")
 		}
 	}
 }
@@ -84,17 +83,18 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 // that fail [RedactSources.CheckLimits] are returned unvalidated, because [Settings.Restrict] turns them into a ban.
 func ParseRedact(rulesYAML []byte) (Redact, error) {
 	const indent = "\n  "
-	settings, err := ParseSettings([]byte("redact:" + indent + strings.ReplaceAll(string(rulesYAML), "\n", indent)))
-	if (RedactSources{settings.Redact}).CheckLimits() != nil {
-		return settings.Redact, nil
+	var d Document
+	_, unknownFields, err := d.decode([]byte("redact:"+indent+strings.ReplaceAll(string(rulesYAML), "\n", indent)), Settings{})
+	if (RedactSources{d.Redact}).CheckLimits() != nil {
+		return d.Redact, nil
 	}
-	if err == nil && len(settings.UnknownFields) > 0 {
-		err = errors.New(strings.Join(settings.UnknownFields, "; "))
+	if err == nil && len(unknownFields) > 0 {
+		err = errors.New(strings.Join(unknownFields, "; "))
 	}
 	if err != nil {
 		return Redact{}, fmt.Errorf("must be rules such as {fields: [salary], values: [email]}: %w", err)
 	}
-	return settings.Redact, nil
+	return d.Redact, nil
 }
 
 // fieldDecoder decodes settings, and records the fields that it does not know.
@@ -104,7 +104,7 @@ type fieldDecoder struct {
 	hasUnknownRule bool
 }
 
-// decode stores node in target, which is the field of Settings at path.
+// decode stores node in target, which is the field of Document at path.
 func (d *fieldDecoder) decode(node *yaml.Node, target reflect.Value, path []string) error {
 	if node.ShortTag() == "!!null" {
 		return nil
@@ -159,9 +159,9 @@ func (d *fieldDecoder) decode(node *yaml.Node, target reflect.Value, path []stri
 	return errors.Join(errs...)
 }
 
-// IsAllowedInURL reports whether the URL of KServe's logger may set the field of Settings with this YAML name.
+// IsAllowedInURL reports whether the URL of KServe's logger may set the field of Document with this YAML name.
 func IsAllowedInURL(name string) bool {
-	settingsType := reflect.TypeFor[Settings]()
+	settingsType := reflect.TypeFor[Document]()
 	index, isKnown := fieldIndexes(settingsType)[name]
 	return isKnown && settingsType.Field(index).Tag.Get("url") == "yes"
 }
@@ -207,9 +207,9 @@ func suggestField(key string, parent reflect.Type) string {
 		}
 	}
 	switch {
-	case parent != reflect.TypeFor[Settings]():
+	case parent != reflect.TypeFor[Document]():
 		return "write " + describeForm(parent)
-	// Users may copy the following keys from a custom resource, but Settings has no fields with these names.
+	// Users may copy the following keys from a custom resource, but Document has no fields with these names.
 	case key == "logger":
 		return "write its fields at the top level, as in {payload: None}"
 	case key == "url":

@@ -23,13 +23,26 @@ const (
 // maxPseudonyms limits the list of one source.
 const maxPseudonyms = 100
 
-// Pseudonymized returns the attributes that Pseudonyms replaces. The threads go with the session, because their IDs
-// repeat that of a session, or stand for it.
-func (r Redact) Pseudonymized() []string {
-	if r = r.resolveAliases(); slices.Contains(r.Pseudonyms, cloudevent.SessionID) {
-		return union(r.Pseudonyms, []string{cloudevent.ThreadID, cloudevent.ParentThreadID})
+// Pseudonyms returns the names that the sources list for pseudonyms.
+func (rs RedactSources) Pseudonyms() (names []string) {
+	for _, source := range rs {
+		if names == nil {
+			names = source.Pseudonyms
+		} else if len(source.Pseudonyms) > 0 {
+			names = union(names, source.Pseudonyms)
+		}
 	}
-	return r.Pseudonyms
+	return names
+}
+
+// Pseudonymized returns the attributes that pseudonyms replace. The threads go with the session, because their IDs
+// repeat that of a session, or stand for it.
+func (rs RedactSources) Pseudonymized() []string {
+	names := Redact{Pseudonyms: rs.Pseudonyms()}.resolveAliases().Pseudonyms
+	if slices.Contains(names, cloudevent.SessionID) {
+		return union(names, []string{cloudevent.ThreadID, cloudevent.ParentThreadID})
+	}
+	return names
 }
 
 // pseudonymAliases maps a name in Pseudonyms to the attribute that it selects too.

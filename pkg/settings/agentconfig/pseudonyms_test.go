@@ -39,10 +39,10 @@ func TestPseudonymizedHeadersAreWithheld(t *testing.T) {
 		}
 
 		polled, err := agentconfig.ParseSettings(settings.Marshal())
-		if err != nil || len(settings.Headers) != 3 || len(settings.Sources) != 1 || polled.Sampling != settings.Sampling {
+		if err != nil || len(settings.Attributes) != 4 || polled.Sampling != settings.Sampling {
 			t.Errorf("by %s: got %+v and %v from %+v", by, polled, err, settings)
 		}
-		for _, want := range settings.MappedAttributes() {
+		for _, want := range settings.Attributes {
 			if got, _ := polled.Source(want.Name); got != want.Source {
 				t.Errorf("by %s: %s comes from %+v, want %+v", by, want.Name, got, want.Source)
 			}
@@ -58,14 +58,16 @@ func TestPseudonymsOutlastABan(t *testing.T) {
 
 	config := agentconfig.Default()
 	config.SettingsURL = "http://controller/a/b"
-	config.Settings.Redact = agentconfig.Redact{Pseudonyms: []string{"userid"}, Fields: []string{strings.Repeat("a", 300<<10)}}
+	config.Settings.Redact = agentconfig.RedactSources{
+		{Pseudonyms: []string{"userid"}, Fields: []string{strings.Repeat("a", 300<<10)}},
+	}
 	arguments, _ := agentconfig.Parse(config.Args())
 	if err := config.Settings.Restrict(rule); err == nil {
 		t.Fatal("the rules are within the limit")
 	}
 	for _, settings := range []agentconfig.Settings{config.Settings, arguments.Settings} {
-		if settings.Payload != agentconfig.PayloadNone || !slices.Equal(settings.Redact.Pseudonyms, []string{"userid"}) {
-			t.Errorf("got the payload %s and the pseudonyms %q", settings.Payload, settings.Redact.Pseudonyms)
+		if settings.Payload != agentconfig.PayloadNone || !slices.Equal(settings.Redact.Pseudonyms(), []string{"userid"}) {
+			t.Errorf("got the payload %s and the pseudonyms %q", settings.Payload, settings.Redact.Pseudonyms())
 		}
 	}
 }

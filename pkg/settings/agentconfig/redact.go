@@ -7,7 +7,6 @@ package agentconfig
 
 import (
 	"errors"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -29,7 +28,7 @@ type Redact struct {
 	Patterns []string `yaml:"patterns,omitempty"`
 	// Keep lists exact values that this source's Values and Patterns leave alone.
 	Keep []string `json:",omitempty" yaml:"keep,omitempty"`
-	// Pseudonyms are the names of the attributes that keyed pseudonyms replace. Use Pseudonymized to read them.
+	// Pseudonyms are the names of the attributes that keyed pseudonyms replace. See RedactSources.Pseudonymized.
 	Pseudonyms []string `json:",omitempty" yaml:"pseudonyms,omitempty"`
 }
 
@@ -63,6 +62,19 @@ func (r Redact) Validate() error {
 // RedactSources are the rules of several sources, such as a team's binding and the cluster's. They stay apart, so that
 // one source's exceptions never weaken another's rules.
 type RedactSources []Redact
+
+// IsZero reports whether no source has a rule.
+func (rs RedactSources) IsZero() bool {
+	return all(rs, Redact.IsZero)
+}
+
+// compact merges the sources, unless exceptions keep them apart.
+func (rs RedactSources) compact() RedactSources {
+	if len(rs) <= 1 || rs.HasExceptions() {
+		return rs
+	}
+	return RedactSources{rs.Merged()}
+}
 
 // Compile returns the Redactor for the rules, or an error that names the invalid one.
 func (rs RedactSources) Compile() (*redaction.Redactor, error) {
@@ -103,10 +115,7 @@ var ErrPatternLimit = fixable.Errorf("the patterns in redact are too large, so s
 
 // CheckLimits returns an error if the rules together are too large for a sidecar. It compiles none of them.
 func (rs RedactSources) CheckLimits() error {
-	if len(rs) > 0 && !rs.HasExceptions() {
-		rs = RedactSources{rs.withoutExceptions()}
-	}
-	switch {
+	switch rs = rs.compact(); {
 	case rs.exceedsSizeLimit():
 		return errSizeLimit
 	case rs.exceedsPatternLimit():
@@ -142,7 +151,7 @@ func (rs RedactSources) exceedsPatternLimit() bool {
 // matchAll stands for rules that a sidecar cannot be given, together with PayloadNone. It hides the attributes, such as
 // the path, in which those rules might have found a value. The pseudonyms stay, because they also apply to headers.
 func (rs RedactSources) matchAll() RedactSources {
-	return RedactSources{{Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}, Pseudonyms: rs.withoutExceptions().Pseudonyms}}
+	return RedactSources{{Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}, Pseudonyms: rs.Pseudonyms()}}
 }
 
 // HasExceptions reports whether any source has Keep.
@@ -150,8 +159,8 @@ func (rs RedactSources) HasExceptions() bool {
 	return slices.ContainsFunc(rs, func(r Redact) bool { return len(r.Keep) > 0 })
 }
 
-// withoutExceptions returns the rules of the first source, followed by those that only later ones have.
-func (rs RedactSources) withoutExceptions() (merged Redact) {
+// Merged returns the rules of the first source, followed by those that only later ones have. It has no exceptions.
+func (rs RedactSources) Merged() (merged Redact) {
 	if len(rs) == 0 {
 		return merged
 	}
@@ -169,28 +178,24 @@ func (rs RedactSources) withoutExceptions() (merged Redact) {
 // covers reports whether rs replaces every value that other replaces.
 func (rs RedactSources) covers(other Redact) bool {
 	keepsMore := func(source Redact) bool { return !containsAll(other.Keep, source.Keep) }
-	strict := slices.DeleteFunc(slices.Clone(rs), keepsMore).withoutExceptions()
-	return containsAll(rs.withoutExceptions().Fields, other.Fields) && containsAll(strict.Values, other.Values) &&
+	strict := slices.DeleteFunc(slices.Clone(rs), keepsMore).Merged()
+	return containsAll(rs.Merged().Fields, other.Fields) && containsAll(strict.Values, other.Values) &&
 		containsAll(strict.Patterns, other.Patterns) && rs.coversPseudonyms(other)
 }
 
 func (rs RedactSources) coversPseudonyms(other Redact) bool {
-	return len(other.Pseudonyms) == 0 || containsAll(rs.withoutExceptions().Pseudonyms, other.Pseudonyms)
+	return len(other.Pseudonyms) == 0 || containsAll(rs.Pseudonyms(), other.Pseudonyms)
 }
 
 // validateRedact checks the rules of all sources.
 func (s Settings) validateRedact() error {
-	if len(s.RedactSources) == 0 {
-		return s.Redact.Validate()
+	if !s.Redact.HasExceptions() {
+		return s.Redact.Merged().Validate()
 	}
-	if !reflect.DeepEqual(s.Redact, s.RedactSources.withoutExceptions()) {
-		return fixable.Errorf("redactSources: must have the same rules as redact").
-			WithRemedy("remove it, and list exceptions in redact.keep")
-	}
-	if err := s.RedactSources.CheckLimits(); err != nil {
+	if err := s.Redact.CheckLimits(); err != nil {
 		return err
 	}
-	return s.RedactSources.validate()
+	return s.Redact.validate()
 }
 
 // union returns first, followed by the rules that only second has. It does not modify first.

@@ -19,16 +19,16 @@ import (
 )
 
 func TestOlderAgentsGetAnUnknownPayload(t *testing.T) {
-	rules := agentconfig.Redact{Fields: []string{"salary"}}
+	rules := agentconfig.RedactSources{{Fields: []string{"salary"}}}
 	for _, test := range []struct {
 		settings         agentconfig.Settings
 		encoded, decoded agentconfig.Payload
 	}{
 		{agentconfig.Settings{Redact: rules}, "Restricted", "All"},
 		{agentconfig.Settings{Redact: rules, Payload: "All"}, "Restricted", "All"},
-		{agentconfig.Settings{MoreOptOutHeaders: []string{"X-Private"}}, "Restricted", "All"},
+		{agentconfig.Settings{OptOutHeaders: []string{"X-A", "X-B"}}, "Restricted", "All"},
 		{agentconfig.Settings{Redact: rules, Payload: "None"}, "None", "None"},
-		{agentconfig.Settings{PayloadOptOutHeader: "X-Private", Payload: "All"}, "All", "All"},
+		{agentconfig.Settings{OptOutHeaders: []string{"X-Private"}, Payload: "All"}, "All", "All"},
 		{agentconfig.Settings{Payload: "Restricted"}, "Restricted", "Restricted"},
 	} {
 		encoded := test.settings.Marshal()
@@ -68,8 +68,8 @@ func TestUnknownRuleOmitsBodies(t *testing.T) {
 // A served sidecar omits bodies if redact has a field that it lacks, and no binding's status would say so. These are
 // the fields of 0.3, and pseudonyms, for which the reason PseudonymKeyMissing names every such sidecar.
 func TestOldestServedSidecarKnowsEveryEncodedRule(t *testing.T) {
-	var settings agentconfig.Settings
-	for _, value := range reflect.ValueOf(&settings.Redact).Elem().Fields() {
+	settings := agentconfig.Settings{Redact: agentconfig.RedactSources{{}}}
+	for _, value := range reflect.ValueOf(&settings.Redact[0]).Elem().Fields() {
 		value.Set(reflect.ValueOf([]string{"a"}))
 	}
 	var encoded struct{ Redact map[string]any }

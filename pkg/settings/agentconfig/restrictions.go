@@ -97,10 +97,9 @@ func (r Restrictions) hasOptOutHeader(header string) bool {
 
 // Restrictions returns the restrictions among the settings.
 func (s Settings) Restrictions() Restrictions {
-	restrictions := NewRestrictions(s.Payload, "", s.Redact)
-	restrictions.OptOutHeaders = s.OptOutHeaders()
-	if len(s.RedactSources) > 0 {
-		restrictions.Redact = s.RedactSources
+	restrictions := Restrictions{OmitsBodies: cmp.Or(s.Payload, PayloadAll) != PayloadAll, OptOutHeaders: s.OptOutHeaders}
+	for _, source := range s.Redact {
+		restrictions.Redact = append(restrictions.Redact, source.resolveAliases())
 	}
 	return restrictions
 }
@@ -115,10 +114,7 @@ func (s *Settings) Restrict(added Restrictions) (err error) {
 	if added.OmitsBodies || err != nil {
 		s.Payload = PayloadNone
 	}
-	if headers := restrictions.OptOutHeaders; len(headers) > 0 {
-		s.PayloadOptOutHeader, s.MoreOptOutHeaders = headers[0], append([]string(nil), headers[1:]...)
-	}
-	s.setRedact(restrictions.Redact)
+	s.OptOutHeaders, s.Redact = restrictions.OptOutHeaders, restrictions.Redact.compact()
 	return err
 }
 

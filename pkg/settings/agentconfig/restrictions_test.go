@@ -90,9 +90,9 @@ func TestRestrictionsAddUp(t *testing.T) {
 			}
 		}
 
-		polled, err := agentconfig.ParseSettings(settings.Marshal())
-		if err != nil || len(polled.UnknownFields) > 0 {
-			t.Fatalf("parse %s: got %v and the unknown fields %q", settings.Marshal(), err, polled.UnknownFields)
+		polled, unknownFields, err := agentconfig.Settings{}.Override(settings.Marshal())
+		if err != nil || len(unknownFields) > 0 {
+			t.Fatalf("parse %s: got %v and the unknown fields %q", settings.Marshal(), err, unknownFields)
 		}
 		var joined agentconfig.Restrictions
 		for _, part := range union.ByField() {
@@ -169,7 +169,7 @@ func TestLongListsGiveWayToABan(t *testing.T) {
 		for i := range count {
 			names = append(names, "name_"+strconv.Itoa(100_000+i))
 		}
-		settings := agentconfig.Settings{Payload: agentconfig.PayloadAll, Redact: agentconfig.Redact{Fields: names}}
+		settings := agentconfig.Settings{Payload: agentconfig.PayloadAll, Redact: agentconfig.RedactSources{{Fields: names}}}
 		err := settings.Restrict(agentconfig.Restrictions{
 			Redact: agentconfig.RedactSources{{Values: []string{"email"}, Keep: names}},
 		})
@@ -186,7 +186,9 @@ func TestLongRulesFitIntoAnArgument(t *testing.T) {
 	for size, wantPayload := range map[int]agentconfig.Payload{30_000: agentconfig.PayloadAll, 90_000: agentconfig.PayloadNone} {
 		config := agentconfig.Default()
 		config.SettingsURL = "http://controller/demo/chat"
-		config.Settings.Redact = agentconfig.Redact{Patterns: []string{"NAME=" + strings.Repeat("a", size)}, Keep: []string{"b"}}
+		config.Settings.Redact = agentconfig.RedactSources{
+			{Patterns: []string{"NAME=" + strings.Repeat("a", size)}, Keep: []string{"b"}},
+		}
 
 		args := config.Args()
 		if got := len(strings.Join(args, "")); got >= 128<<10 {

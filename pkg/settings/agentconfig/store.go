@@ -17,6 +17,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// State is what a running agent knows of its settings.
+type State struct {
+	// Settings are the effective ones, with defaults applied as in Config.SettingsFor.
+	Settings
+	// IsUnconfirmed is true for the arguments of an agent whose controller has not answered yet.
+	IsUnconfirmed bool
+	// UnknownFields describes the fields that the agent was given, and does not know.
+	UnknownFields []string
+}
+
 // SettingsStore tracks the effective settings of an agent: first those from its arguments, then the most recent
 // valid dynamic settings. With a controller, the arguments allow no bodies, because a ban may be newer. The store does
 // no I/O and is not safe for concurrent use.
@@ -26,7 +36,7 @@ type SettingsStore struct {
 	// lastYAML is the input of the previous call to Update, whether or not it was valid.
 	lastYAML   []byte
 	hasUpdated bool
-	current    Settings
+	current    State
 }
 
 // NewSettingsStore returns a store for an agent in a pod of the given Knative Service. service is
@@ -45,7 +55,7 @@ func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
 		config.Settings.InferenceService = cmp.Or(config.Settings.InferenceService, name)
 	}
 
-	store := &SettingsStore{config: config, current: config.SettingsFor(nil)}
+	store := &SettingsStore{config: config, current: State{Settings: config.SettingsFor(nil), UnknownFields: config.UnknownFields}}
 	if isForeign {
 		store.current.Off = true
 		store.config.SettingsURL = ""
@@ -83,8 +93,8 @@ func LacksKey(settingsURL string) bool {
 // URL returns the URL to poll for dynamic settings, or "" if polling is disabled.
 func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 
-// Current returns the effective settings, with defaults applied as in Config.SettingsFor.
-func (s *SettingsStore) Current() Settings { return s.current }
+// Current returns the effective settings.
+func (s *SettingsStore) Current() State { return s.current }
 
 // OmitPayloads turns off payloads until the next valid dynamic settings.
 func (s *SettingsStore) OmitPayloads() {
@@ -106,34 +116,45 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	s.hasUpdated = true
 	s.lastYAML = settingsYAML
 
-	dynamic, err := s.config.parseDynamicSettings(settingsYAML)
+	dynamic, unknownFields, err := s.config.parseDynamicSettings(settingsYAML)
 	if err == nil && !s.config.HasController() {
 		err = dynamic.DiscardUnusableSinkFields()
 		if err != nil && s.current.Sink.URL == "" {
 			// There is no earlier sink to keep, and a mistake in a CA must not switch logging off.
-			s.current = s.config.SettingsFor(&dynamic)
+			s.current = s.stateFor(dynamic, unknownFields)
 		}
 	}
 	isValid := err == nil
 	// A newer controller repeats its field in every change, for as long as this sidecar runs.
-	newFields := slices.DeleteFunc(slices.Clone(dynamic.UnknownFields), func(field string) bool {
+	newFields := slices.DeleteFunc(slices.Clone(unknownFields), func(field string) bool {
 		return s.config.HasController() && slices.Contains(s.current.UnknownFields, field)
 	})
 	if err = errors.Join(s.config.reportUnknownFields(newFields), err); err != nil {
 		err = fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
-	next := s.config.SettingsFor(&dynamic)
+	next := s.stateFor(dynamic, unknownFields)
 	if !isValid {
 		s.current.UnknownFields = next.UnknownFields
 		isMisspelled := len(next.UnknownFields) > 0 && !s.config.HasController()
 		if isMisspelled || !s.current.Restrictions().Covers(dynamic.Restrictions()) || hasRedactField(settingsYAML) {
 			s.OmitPayloads()
 		}
-		_ = s.current.Restrict(PseudonymsFor(dynamic.Redact.Pseudonyms)) // Headers leave even without bodies.
+		_ = s.current.Restrict(PseudonymsFor(dynamic.Redact.Pseudonyms())) // Headers leave even without bodies.
 		return false, err
 	}
 	s.current = next
 	return true, err
+}
+
+func (s *SettingsStore) stateFor(dynamic Settings, unknownFields []string) State {
+	state := State{Settings: s.config.SettingsFor(&dynamic), UnknownFields: unknownFields}
+	if !s.config.HasController() {
+		state.UnknownFields = slices.Concat(s.config.UnknownFields, unknownFields)
+		if len(unknownFields) > 0 {
+			state.Payload = PayloadNone
+		}
+	}
+	return state
 }
 
 // hasRedactField reports whether invalid settings have rules for redaction, which may be the part that cannot be read.
@@ -143,40 +164,39 @@ func hasRedactField(settingsYAML []byte) bool {
 	return fields["redact"] != nil
 }
 
-// parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one
+// parseDynamicSettings is like Override, but rejects a document that would select the defaults by accident: one
 // that is empty, like a file that is being rewritten, or one that has only unknown fields.
 //
 // A file replaces only the fields of the arguments that it names. It replaces each as a whole, so that a new sink cannot
 // inherit the audience of a token.
-func (c Config) parseDynamicSettings(settingsYAML []byte) (Settings, error) {
+func (c Config) parseDynamicSettings(settingsYAML []byte) (_ Settings, unknownFields []string, _ error) {
 	var fields map[string]any
-	_ = yaml.Unmarshal(settingsYAML, &fields) // Override reports the error.
+	_ = yaml.Unmarshal(settingsYAML, &fields) // decode reports the error.
 	var base Settings
 	if !c.HasController() {
 		base = c.Settings
-		base.UnknownFields = nil
 	}
+	document := base.document(c.longForms)
 	setsKnownField := false
 	for name, value := range fields {
-		if index, isKnown := fieldIndexes(reflect.TypeFor[Settings]())[name]; isKnown {
-			field := reflect.ValueOf(&base).Elem().Field(index)
+		if index, isKnown := fieldIndexes(reflect.TypeFor[Document]())[name]; isKnown {
+			field := reflect.ValueOf(&document).Elem().Field(index)
 			field.SetZero()
 			// "headers:" is a map without its last entry, but "payload:" alone is a file that is half written.
 			setsKnownField = setsKnownField || value != nil || field.Kind() == reflect.Map || field.Kind() == reflect.Slice
 		}
 	}
 
-	settings, err := base.Override(settingsYAML)
+	settings, unknownFields, err := document.decode(settingsYAML, base)
 	sinkFields, _ := fields["sink"].(map[string]any) // A misspelled field is only here, and not in settings.
 	switch {
 	case err != nil:
-		return settings, err
 	case fields == nil:
-		return settings, errors.New("must not be empty: to set no field, use {}")
+		err = errors.New("must not be empty: to set no field, use {}")
 	case len(fields) > 0 && !setsKnownField:
-		return settings, errors.New("must set a known field, such as payload: to set none, use {}")
+		err = errors.New("must set a known field, such as payload: to set none, use {}")
 	case len(sinkFields) > 0 && settings.Sink.URL == "" && !c.HasController():
-		return settings, fmt.Errorf("sink.%w", errMissingURL)
+		err = fmt.Errorf("sink.%w", errMissingURL)
 	}
-	return settings, nil
+	return settings, unknownFields, err
 }

@@ -182,7 +182,11 @@ func TestFileReplacesOnlyTheFieldsThatItNames(t *testing.T) {
 		}
 
 		s := store.Current()
-		got := fmt.Sprintf("%s %v %v %s(%s) %v", s.Payload, s.Paths, s.Headers, s.Sink.URL, s.Sink.Audience, s.Metadata)
+		headers := map[string]string{}
+		for _, attribute := range s.Attributes {
+			headers[attribute.Name] = attribute.Header
+		}
+		got := fmt.Sprintf("%s %v %v %s(%s) %v", s.Payload, s.Paths, headers, s.Sink.URL, s.Sink.Audience, s.Metadata)
 		if got != test.want {
 			t.Errorf("%s from %s: got %q, want %q", test.dynamic, test.url, got, test.want)
 		}

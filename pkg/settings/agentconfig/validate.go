@@ -32,7 +32,7 @@ func (s Settings) Validate() error {
 	for name, value := range s.Metadata {
 		errs = append(errs, attributes.Add(name, value))
 	}
-	errs = append(errs, s.validateMappedAttributes())
+	errs = append(errs, s.validateAttributes())
 
 	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
 		if err := deadLetterSink.validateURL(); err != nil {
@@ -43,8 +43,8 @@ func (s Settings) Validate() error {
 		errs = append(errs, fixable.Errorf("delivery.maxInFlight: must be between 1 and %d", MaxInFlightLimit).
 			WithRemedy("to let the sidecar choose, remove the field"))
 	}
-	if s.PayloadOptOutHeader != "" {
-		if err := metadata.ValidateHeader(s.PayloadOptOutHeader); err != nil {
+	for _, header := range s.OptOutHeaders {
+		if err := metadata.ValidateHeader(header); err != nil {
 			errs = append(errs, fmt.Errorf("payloadOptOutHeader: %w", err))
 		}
 	}
@@ -107,9 +107,9 @@ func (s Settings) ValidateSource(source metadata.Source) error {
 	return source.Validate()
 }
 
-func (s Settings) validateMappedAttributes() error {
+func (s Settings) validateAttributes() error {
 	var errs []error
-	attributes, names := s.MappedAttributes(), make(map[string]bool)
+	attributes, names := s.Attributes, make(map[string]bool)
 	for _, attribute := range attributes {
 		errs = append(errs, metadata.ValidateName(attribute.Name))
 		if names[attribute.Name] {

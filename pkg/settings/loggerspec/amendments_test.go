@@ -97,8 +97,8 @@ func TestAmendmentsCompeteForNames(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings, problems := resolveAmended(t, test.events, annotations, test.amendments)
-			if diff := cmp.Diff(test.want, settings.Metadata); diff != "" || len(settings.MappedAttributes()) > 0 {
-				t.Errorf("got the request attributes %v, and (-want, +got): %s", settings.MappedAttributes(), diff)
+			if diff := cmp.Diff(test.want, settings.Metadata); diff != "" || len(settings.Attributes) > 0 {
+				t.Errorf("got the request attributes %v, and (-want, +got): %s", settings.Attributes, diff)
 			}
 			if !slices.EqualFunc(problems, test.wantProblems, strings.HasPrefix) {
 				t.Errorf("got the problems %q, want %q", problems, test.wantProblems)
@@ -133,7 +133,7 @@ func TestClusterAttributesCountFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			amendments := loggerspec.Amendments{Cluster: billing(test.cluster...)}
 			settings, problems := resolveAmended(t, loggerspec.EventSpec{Metadata: test.own}, nil, amendments)
-			count := len(settings.Metadata) + len(settings.Headers)
+			count := len(settings.Metadata) + len(settings.Attributes)
 			if want := len(test.own) + len(test.cluster) - test.wantDropped; count != want || len(problems) != test.wantDropped {
 				t.Errorf("got %d attributes and the problems %q, want %d attributes", count, problems, want)
 			}
@@ -160,8 +160,9 @@ func TestAmendmentReservesAnAttributeFromTheResponse(t *testing.T) {
 		{Attribute: "risk", ResponseField: "score", Scale: 1}, {Attribute: "tenant", Baggage: "tenant"},
 	}}
 	settings, problems := resolveAmended(t, team, nil, loggerspec.Amendments{Cluster: billing(scaled)})
-	if settings.Sources["risk"] != scaled.Source || !slices.Equal(settings.ReservedAttributes, []string{"risk"}) {
-		t.Errorf("got the sources %v, of which %v are reserved", settings.Sources, settings.ReservedAttributes)
+	reserved := slices.DeleteFunc(settings.Attributes, func(a agentconfig.MappedAttribute) bool { return !a.IsReserved })
+	if len(reserved) != 1 || reserved[0].Name != "risk" || reserved[0].Source != scaled.Source {
+		t.Errorf("got the reserved attributes %v, want only risk", reserved)
 	}
 	if want := `: responseField score: attribute "risk" is reserved by billing`; !slices.Equal(problems, []string{want}) {
 		t.Errorf("got the problems %q, want %q", problems, want)

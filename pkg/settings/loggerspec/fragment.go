@@ -90,12 +90,12 @@ func fragmentSettings(fragment string) []byte {
 func applyFragment(
 	settings agentconfig.Settings, settingsYAML []byte, denied metadata.Denylist,
 ) (agentconfig.Settings, error) {
-	settings, err := settings.Override(settingsYAML)
+	settings, unknownFields, err := settings.Override(settingsYAML)
 	if err != nil {
 		return settings, err
 	}
-	if len(settings.UnknownFields) > 0 {
-		return settings, errors.New(strings.Join(settings.UnknownFields, "; "))
+	if len(unknownFields) > 0 {
+		return settings, errors.New(strings.Join(unknownFields, "; "))
 	}
 
 	var fields map[string]yaml.Node
@@ -106,11 +106,10 @@ func applyFragment(
 			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
 		}
 	}
-	for _, attribute := range settings.MappedAttributes() {
+	for _, attribute := range settings.Attributes {
 		source := denied.ScaleTokenCount(attribute.Source)
 		if source != attribute.Source {
-			settings.RemoveSource(attribute.Name)
-			settings.AddSource(attribute.Name, source)
+			settings.SetSource(attribute.Name, source)
 		}
 		if pattern, isDenied := denied.MatchSource(source); isDenied {
 			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", attribute.Key(), pattern))

@@ -41,11 +41,8 @@ func TestIsForKServeAgent(t *testing.T) {
 
 func TestFragmentAllowsOrRefusesEverySetting(t *testing.T) {
 	var refused []string
-	for field := range reflect.TypeFor[agentconfig.Settings]().Fields() {
+	for field := range reflect.TypeFor[agentconfig.Document]().Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
-		if name == "-" {
-			continue
-		}
 		_, problems := loggerspec.ParseArguments(kserveArgs("--log-url", "http://sink#sidenote={"+name+": null}"))
 		isRefused := strings.Contains(fmt.Sprint(problems), name+" cannot be set in a URL")
 
@@ -54,7 +51,7 @@ func TestFragmentAllowsOrRefusesEverySetting(t *testing.T) {
 		case tag == "no" && isRefused:
 			refused = append(refused, name)
 		default:
-			t.Errorf(`Settings.%s needs the tag url:"yes" or url:"no": got %q, and the problems %v`, field.Name, tag, problems)
+			t.Errorf(`Document.%s needs the tag url:"yes" or url:"no": got %q, and the problems %v`, field.Name, tag, problems)
 		}
 	}
 
@@ -64,6 +61,15 @@ func TestFragmentAllowsOrRefusesEverySetting(t *testing.T) {
 			t.Errorf("a URL can set %s", name)
 		}
 	}
+}
+
+// headersOf maps the names of attributes to their request headers.
+func headersOf(settings agentconfig.Settings) map[string]string {
+	headers := map[string]string{}
+	for _, attribute := range settings.Attributes {
+		headers[attribute.Name] = attribute.Header
+	}
+	return headers
 }
 
 func TestFragmentSettings(t *testing.T) {
@@ -93,7 +99,7 @@ func TestFragmentSettings(t *testing.T) {
 				kserveArgs("--log-url", "http://sink#sidenote"+test.settings, "--metadata-headers", "X-Tenant"))
 			s := config.SettingsFor(nil)
 
-			got := fmt.Sprintf("%s %s %d %v%% %v", s.Profile, s.Payload, s.MaxPayloadBytes, s.Sampling.Percent, s.Headers)
+			got := fmt.Sprintf("%s %s %d %v%% %v", s.Profile, s.Payload, s.MaxPayloadBytes, s.Sampling.Percent, headersOf(s))
 			if got != test.want || s.Sink.URL != "http://sink" || s.Namespace != "ml" {
 				t.Errorf("got %q for %s in %s, want %q", got, s.Sink.URL, s.Namespace, test.want)
 			}
@@ -136,7 +142,7 @@ func TestSidenoteScheme(t *testing.T) {
 func TestFragmentScalesACountOfTokens(t *testing.T) {
 	config, problems := loggerspec.ParseArguments(
 		kserveArgs("--log-url", "http://sink#sidenote={headers: {a: X-Compute-Tokens}}"))
-	got := config.Settings.MappedAttributes()
+	got := config.Settings.Attributes
 	if len(problems) > 0 || len(got) != 1 || got[0].Header != "X-Compute-Tokens" || got[0].Scale != 1 {
 		t.Errorf("got %+v and the problems %v", got, problems)
 	}

@@ -46,7 +46,7 @@ func formatConfig(config agentconfig.Config) string {
 		config.Target, config.Listen, config.Port,
 		settings.Service, settings.InferenceService, settings.Namespace, settings.Component,
 		settings.Mode, settings.Sink.URL, settings.Profile, settings.Sink.SkipVerify,
-		settings.Metadata, settings.Headers, settings.Annotations)
+		settings.Metadata, headersOf(settings), settings.Annotations)
 }
 
 func TestParseKServeArguments(t *testing.T) {

@@ -145,17 +145,17 @@ func (r *resolver) resolveMetadata() {
 	m := &metadataResolver{resolver: r, attributes: attributes, owners: make(map[string]metadataEntry)}
 	cluster, team := r.metadataTiers()
 	m.addTier(cluster)
-	clusterMappedAttributes := r.settings.MappedAttributes()
+	clusterMappedAttributes := r.settings.Attributes
 	if len(clusterMappedAttributes) > 0 {
 		m.reservedBytes = metadata.ReservedBytes
 	}
 	for _, tier := range team {
 		m.addTier(tier)
 	}
-	// Older sidecars report the field as unknown, so set it only if a team's headers or fields compete for the room.
-	if len(r.settings.MappedAttributes()) > len(clusterMappedAttributes) {
-		for _, attribute := range clusterMappedAttributes {
-			r.settings.ReservedAttributes = append(r.settings.ReservedAttributes, attribute.Name)
+	// Reserve only if a team's headers or fields compete for the room.
+	if len(r.settings.Attributes) > len(clusterMappedAttributes) {
+		for i, attribute := range r.settings.Attributes {
+			r.settings.Attributes[i].IsReserved = slices.Contains(clusterMappedAttributes, attribute)
 		}
 	}
 	if len(m.patterns) > 0 {
@@ -163,7 +163,7 @@ func (r *resolver) resolveMetadata() {
 	}
 
 	// Drop the placeholders of the attributes that the agent reads from each request.
-	for _, attribute := range r.settings.MappedAttributes() {
+	for _, attribute := range r.settings.Attributes {
 		delete(attributes, attribute.Name)
 	}
 	r.settings.Metadata = attributes
@@ -319,7 +319,7 @@ func (r *resolver) renameRemedy(entry metadataEntry) string {
 // addEntry adds the attribute of a valid entry that is not a pattern, or records why it cannot be added.
 func (r *metadataResolver) addEntry(entry metadataEntry) {
 	if entry.Key() != "" {
-		r.settings.AddSource(entry.Attribute, entry.Source)
+		r.settings.SetSource(entry.Attribute, entry.Source)
 		// A placeholder makes it count toward the maximum number of attributes, which the caller has checked.
 		_ = r.attributes.Add(entry.Attribute, "")
 		return

@@ -141,7 +141,8 @@ type resolver struct {
 
 // resolveRestrictions adds the policy's restrictions to the logger's own.
 func (r *resolver) resolveRestrictions() {
-	r.settings.PayloadOptOutHeader, r.settings.Redact = r.spec.PayloadOptOutHeader, r.spec.Redact.Rules()
+	own := r.spec.Restrictions()
+	r.settings.OptOutHeaders, r.settings.Redact = own.OptOutHeaders, own.Redact
 	if err := r.settings.Restrict(r.policy.Restrictions); err != nil {
 		field := "redact"
 		if errors.Is(err, agentconfig.ErrPatternLimit) {
@@ -149,7 +150,6 @@ func (r *resolver) resolveRestrictions() {
 		}
 		r.rejectError(PatternsTooLarge, err, field)
 		// The rules of others must not keep a model from being deployed.
-		own := agentconfig.NewRestrictions("", "", r.spec.Redact.Rules())
 		if own.Redact.CountsTowards(err) {
 			return
 		}
@@ -158,7 +158,7 @@ func (r *resolver) resolveRestrictions() {
 	if err := r.spec.Redact.Rules().Validate(); err != nil {
 		r.rejectError(Invalid, err, "redact")
 	}
-	for _, header := range r.settings.OptOutHeaders() {
+	for _, header := range r.settings.OptOutHeaders {
 		if err := metadata.ValidateHeader(header); err != nil {
 			r.rejectError(Invalid, err, "payloadOptOutHeader")
 		}

@@ -25,7 +25,7 @@ type configSnapshot struct {
 }
 
 func newConfigSnapshot(settings agentconfig.Settings, builder *event.Builder) *configSnapshot {
-	config := &configSnapshot{Settings: settings, builder: builder, optOutHeaders: settings.OptOutHeaders()}
+	config := &configSnapshot{Settings: settings, builder: builder, optOutHeaders: settings.OptOutHeaders}
 	settings.Payload = agentconfig.PayloadNone
 	config.withoutBodies = sync.OnceValue(func() *configSnapshot {
 		return &configSnapshot{Settings: settings, builder: builder.WithSettings(settings), isEarly: config.isEarly}

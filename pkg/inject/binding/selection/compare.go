@@ -187,7 +187,7 @@ func (r resolved) beyond(other resolved) (parts []string) {
 	held := other.settings.Restrictions()
 	for _, restriction := range r.restrictions {
 		if !held.Covers(restriction.Value) {
-			parts = append(parts, restriction.String()+listMissing(restriction.Value.Redact, other.settings.Redact))
+			parts = append(parts, restriction.String()+listMissing(restriction.Value.Redact, other.settings.Redact.Merged()))
 		}
 	}
 	if r.settings.UsageEvents && !other.settings.UsageEvents {

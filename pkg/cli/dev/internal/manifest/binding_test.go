@@ -55,7 +55,7 @@ func describeManifests(t *testing.T, documents ...string) (lines []string) {
 		t.Fatal(err)
 	}
 	for _, m := range manifests.Models {
-		rules := slices.Concat(m.Settings.Redact.Fields, m.Settings.Redact.Values)
+		rules := slices.Concat(m.Settings.Redact.Merged().Fields, m.Settings.Redact.Merged().Values)
 		lines = append(lines, fmt.Sprintf("%s %v %v", m.Service, rules, m.Settings.Metadata))
 		lines = append(lines, m.Warnings...)
 	}

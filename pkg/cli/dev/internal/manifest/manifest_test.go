@@ -263,9 +263,9 @@ spec:
     logger: {url: "URL", metadataAnnotations: [team, stage]}
 `
 	for logURL, want := range map[string]string{
-		"":            "sidenote map[] 1 warnings",
-		"http://sink": "kserve map[] 1 warnings",
-		"http://sink#sidenote={headers: {userid: X-User}}": "sidenote map[userid:X-User] 0 warnings",
+		"":            "sidenote [] 1 warnings",
+		"http://sink": "kserve [] 1 warnings",
+		"http://sink#sidenote={headers: {userid: X-User}}": "sidenote [userid] 0 warnings",
 	} {
 		manifests, err := manifest.Read([]string{writeManifest(t, strings.Replace(service, "URL", logURL, 1))})
 		if err != nil || len(manifests.Models) != 1 {
@@ -273,7 +273,7 @@ spec:
 		}
 		m := manifests.Models[0]
 		got := fmt.Sprintf("%s %v %s %v %d warnings",
-			m.Service, m.Settings.Metadata, m.Settings.Profile, m.Settings.Headers, len(m.Warnings))
+			m.Service, m.Settings.Metadata, m.Settings.Profile, m.Settings.SentAttributeNames(), len(m.Warnings))
 		if want = "iris-predictor map[stage:live team:risk] " + want; got != want {
 			t.Errorf("%q: got %q, want %q", logURL, got, want)
 		}
