@@ -14,7 +14,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
@@ -38,11 +37,7 @@ func (s *Snapshot) indexBindings() {
 			all = append(all, selection.FromClusterBinding(&s.ClusterBindings.Items[i]))
 		}
 	}
-	defaultSink := config.DefaultLogger().DefaultSink.Ref
-	if len(s.LoggerConfigs.Items) > 0 {
-		defaultSink = s.findSinkRef(new(v1beta1.LoggerSpec))
-	}
-	s.bindings = selection.NewNamespace(namespace, all, defaultSink)
+	s.bindings = selection.NewNamespace(namespace, all, s.config.Logger.DefaultSink.Ref)
 }
 
 // findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.
@@ -78,7 +73,7 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 // model takes the name of the InferenceService, as its events do.
 func describeService(service *KnativeService) *Model {
 	model := &Model{Resource: "ksvc", Workload: service.Name}
-	model.Name, model.Component, model.Metadata = selection.DescribeModel(service, &service.Spec.Template)
+	model.Name, model.Component, _ = selection.DescribeModel(service, &service.Spec.Template)
 	if service.Labels[kserveLabelKey] != "" {
 		model.Resource = kserveResource
 	}
@@ -103,7 +98,7 @@ func (m *boundModel) resolve(s *Snapshot) {
 	switch err := m.hiddenBinding(s); {
 	case err != nil:
 		m.Logger = m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
-		m.setSettings(s, nil, nil)
+		m.setSettings(s, selection.Model{})
 		checkLogger = always(StepLogger, m.explainHiddenBinding(s, err))
 	case m.binding == nil:
 		m.rules = []rule{always(StepLogger, m.explainUnbound(s))}
@@ -112,7 +107,9 @@ func (m *boundModel) resolve(s *Snapshot) {
 		m.Logger = m.binding.String()
 		m.readBindingStatus(s)
 		m.addAmendmentProblems(s)
-		m.setSettings(s, m.binding.Logger(), m.binding.Status.Sink)
+		decision := m.decision
+		decision.Winner = m.binding // Also in a namespace that has yet to opt in.
+		m.setSettings(s, s.bindings.ServiceModel(m.service, &m.service.Spec.Template, decision))
 		checkLogger = rule{step: StepLogger, run: m.checkBinding}
 	}
 

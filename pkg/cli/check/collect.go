@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/version"
@@ -156,11 +157,27 @@ func (c *collector) readInstallation(s *Snapshot) {
 			s.Version = Item[version.Info]{Err: &readError{action: "get /version", err: err}}
 		}
 	})
-	listSelected(c, &s.System, resource{"apps", "v1", "deployments"}, allNamespaces, withLabels(systemSelector()))
+	c.reads.Go(func() {
+		s.System = readList[appsv1.Deployment](c, resource{"apps", "v1", "deployments"}, allNamespaces,
+			withLabels(systemSelector()))
+		s.LoggerConfig = readConfig(c, s, config.LoggerConfigName, config.NewLoggerFromConfigMap)
+		s.config = config.FromContextOrDefaults(context.Background())
+		s.config.Logger = cmp.Or(s.LoggerConfig.Value, s.config.Logger)
+	})
+}
 
-	loggerConfig := withLabels(nameLabelKey + "=sidenote")
-	loggerConfig.Set("fieldSelector", "metadata.name="+config.LoggerConfigName)
-	listSelected(c, &s.LoggerConfigs, resource{"", "v1", "configmaps"}, allNamespaces, loggerConfig)
+// readConfig parses a ConfigMap in the namespace of the control plane, which ignores any copy elsewhere.
+func readConfig[T any](c *collector, s *Snapshot, name string, parse func(*corev1.ConfigMap) (*T, error)) Item[T] {
+	found := readList[corev1.ConfigMap](c, resource{"", "v1", "configmaps"}, s.systemNamespace(),
+		url.Values{"fieldSelector": {"metadata.name=" + name}})
+	if len(found.Items) == 0 {
+		return Item[T]{Err: cmp.Or(found.Err, s.System.Err)} // Without the Deployments, the namespace is a guess.
+	}
+	value, err := parse(&found.Items[0])
+	if err != nil {
+		return Item[T]{Err: fmt.Errorf("parse ConfigMap %s: %w", name, err)}
+	}
+	return Item[T]{Value: value}
 }
 
 func (c *collector) readManagedModels(s *Snapshot) {

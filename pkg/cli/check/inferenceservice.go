@@ -35,7 +35,6 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 		Name:     isvc.Name,
 		Resource: sidenoteResource,
 		Workload: isvc.ServiceName(component),
-		Metadata: isvc.MetadataObject(),
 		Logger:   "the InferenceService",
 	}
 	if component != v1beta1.PredictorComponent {
@@ -76,7 +75,9 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	m.setDecision(decision)
 	m.addAmendmentProblems(s)
 	m.readyCondition = isvc.Status.GetCondition(component.ReadyCondition())
-	m.setSettings(s, logger, status.Sink)
+	logged := s.bindings.ComponentModel(isvc, component, decision)
+	logged.Sink = status.Sink
+	m.setSettings(s, logged)
 	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&
 		templateID(m.routes[0].revision) == templateID(&service.Spec.Template)
 	if servesTemplate {

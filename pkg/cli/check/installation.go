@@ -13,10 +13,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -278,9 +276,10 @@ func (s *Snapshot) runs(p project) bool {
 
 // component returns a Deployment of the control plane, or nil.
 func (s *Snapshot) component(name string) *appsv1.Deployment {
-	return findFunc(s.System.Items, func(d *appsv1.Deployment) bool {
-		return d.Labels[nameLabelKey] == "sidenote" && d.Name == name
-	})
+	isNamed := func(d *appsv1.Deployment) bool { return d.Labels[nameLabelKey] == "sidenote" && d.Name == name }
+	// Another namespace may have a copy that does not run.
+	isReady := func(d *appsv1.Deployment) bool { return isNamed(d) && d.Status.ReadyReplicas > 0 }
+	return cmp.Or(findFunc(s.System.Items, isReady), findFunc(s.System.Items, isNamed))
 }
 
 // isDown reports whether a Deployment of the control plane is known not to run.
@@ -324,17 +323,8 @@ func (s *Snapshot) findSinkRef(logger *v1beta1.LoggerSpec) *duckv1.KReference {
 		return nil
 	case logger.Sink != nil:
 		return logger.Sink.Ref
-	case len(s.LoggerConfigs.Items) == 0:
+	case s.LoggerConfig.Value == nil:
 		return nil
 	}
-
-	value := s.LoggerConfigs.Items[0].Data[config.DefaultSinkKey]
-	if value == "" {
-		return config.DefaultLogger().DefaultSink.Ref
-	}
-	var sink duckv1.Destination
-	if err := yaml.Unmarshal([]byte(value), &sink); err != nil {
-		return nil // The webhook rejects such a value.
-	}
-	return sink.Ref
+	return s.LoggerConfig.Value.DefaultSink.Ref
 }

@@ -189,10 +189,9 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 	return agentconfig.QueueProxyStatusPort(variable.Value)
 }
 
-// setSettings computes the model's expected settings and sink. The logger spec takes precedence over the sidecar's
-// arguments, because a running sidecar polls the controller for changes. logger is nil if it could not be read. sink is
-// nil if the controller reports no address.
-func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink *duckv1.Addressable) {
+// setSettings computes the model's expected settings and sink. The logger takes precedence over the sidecar's arguments,
+// because a running sidecar polls the controller for changes. logged has no logger if that could not be read.
+func (m *managedModel) setSettings(s *Snapshot, logged selection.Model) {
 	config := agentconfig.Default()
 	if r := findFunc(m.routes, func(r *route) bool { return r.container != "" }); r != nil {
 		config = r.config
@@ -200,6 +199,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink
 	if config.Settings.Sink.URL == agentconfig.Unresolved {
 		config.Settings.Sink.URL = ""
 	}
+	logger := logged.Logger
 	if logger == nil {
 		m.Settings = config.SettingsFor(nil)
 		return
@@ -213,25 +213,14 @@ func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink
 			APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: cmp.Or(ref.Namespace, s.Namespace),
 		}
 	}
-	if namespace := s.NamespaceObject.Value; namespace != nil {
-		m.Metadata.NamespaceAnnotations, m.Metadata.NamespaceLabels = namespace.Annotations, namespace.Labels
-	}
-	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
-	// lists, and reports such problems in its status.
-	policy := loggerspec.DefaultPolicy()
-	policy.Restrictions, policy.Amendments = m.restrictions.Union(), m.decision.Amendments
-	dynamic, _ := loggerspec.Resolve(logger.ToSpec(), m.Metadata, policy)
+	dynamic, _ := logged.Settings(s.config) // The controller reports the problems in its status.
 	if dynamic != nil {
 		if config.HasController() {
 			record := m.service.Spec.Template.Annotations[bindings.LastValuesAnnotationKey]
 			dynamic.ScopeMetadata(templateID(&m.service.Spec.Template), agentconfig.ParseLastValues(record))
 		}
-		dynamic.Service = m.Workload
-		dynamic.InferenceService = m.Name
-		dynamic.Namespace = s.Namespace
-		dynamic.Component = cmp.Or(m.Component, string(v1beta1.PredictorComponent))
-		if sink != nil {
-			dynamic.Sink.URL = sink.URL.String()
+		if logged.Sink == nil {
+			dynamic.Sink.URL = ""
 		}
 	}
 	m.Settings = config.SettingsFor(dynamic)

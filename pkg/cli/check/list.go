@@ -94,7 +94,7 @@ func describeModel(s *Snapshot, m *Model, modelLabels labels.Set) ListedModel {
 		}
 	} else if hasBodies && m.controller != "" {
 		hasBodies = !m.addedRestrictions().Union().OmitsBodies
-		isKnown = !hasBodies || cmp.Or(s.LoggerConfigs.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
+		isKnown = !hasBodies || cmp.Or(s.LoggerConfig.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
 	}
 
 	listed.Restrictions, listed.Rules = restrictions.Strings(), describeRuleSources(restrictions, amendments)

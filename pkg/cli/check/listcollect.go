@@ -83,7 +83,7 @@ func (o *clusterObjects) read(c *collector) {
 // gaps describes the failed reads that may hide a model, a binding or a restriction.
 func (o *clusterObjects) gaps() (gaps []string) {
 	for _, err := range []error{
-		o.NamespaceObject.Err, o.LoggerConfigs.Err, o.ClusterBindings.Err, o.Bindings.Err, o.InferenceServices.Err,
+		o.NamespaceObject.Err, o.LoggerConfig.Err, o.ClusterBindings.Err, o.Bindings.Err, o.InferenceServices.Err,
 		o.KnativeServices.Err, o.Revisions.Err, o.KServeServices.Err, o.LLMServices.Err, o.Deployments.Err,
 		o.StatefulSets.Err, o.Pods.Err, o.services.Err,
 	} {

@@ -81,6 +81,6 @@ func (s *Snapshot) findMalformedBinding(bindings []selection.Binding) *malformed
 func (m *managedModel) skipMalformed(s *Snapshot, err *malformedError) {
 	result := err.result()
 	result.isConclusion = true
-	m.setSettings(s, nil, nil)
+	m.setSettings(s, selection.Model{})
 	m.isMalformed, m.rules = true, []rule{always(StepLogger, result)}
 }

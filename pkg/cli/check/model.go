@@ -19,7 +19,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Model is one workload that is logged or could be, whichever way its agent was installed.
@@ -39,8 +38,6 @@ type Model struct {
 	Settings agentconfig.Settings
 	// SinkRef is the object that the logger names as its sink, with its namespace. It is nil for a URL, and if unknown.
 	SinkRef *loggerspec.ObjectReference
-	// Metadata holds the annotations and labels that can become attributes, if the control plane manages the model.
-	Metadata metadata.Object
 	// Logger names the object that configures the model's logging, for use in messages: "LoggerBinding payloads".
 	Logger string
 

@@ -84,13 +84,10 @@ func (o *clusterObjects) readForPreview(c *collector) (_ *config.Config, err err
 	c.reads.Wait()
 	o.NamespaceObject.Err = o.namespaces.Err
 
-	cfg := config.FromContextOrDefaults(context.Background())
-	if len(o.LoggerConfigs.Items) > 0 {
-		if cfg.Logger, err = config.NewLoggerFromConfigMap(&o.LoggerConfigs.Items[0]); err != nil {
-			return nil, fmt.Errorf("parse %s: %w", configSource, err)
-		}
-	}
-	return cfg, cmp.Or(c.ctx.Err(), o.KnativeServices.Err)
+	// This one matters only to the limits of maxPayloadBytes and resources, so its defaults will do.
+	agent := readConfig(c, &o.Snapshot, config.AgentConfigName, config.NewAgentFromConfigMap)
+	o.config.Agent = cmp.Or(agent.Value, o.config.Agent)
+	return o.config, cmp.Or(c.ctx.Err(), o.KnativeServices.Err)
 }
 
 func addChanges[T any, P objectPointer[T]](

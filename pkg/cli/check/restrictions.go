@@ -20,13 +20,8 @@ import (
 const configSource = "ConfigMap " + config.LoggerConfigName
 
 // configRestrictions returns the restrictions that the ConfigMap config-logger is known to have.
-func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
-	for _, configMap := range s.LoggerConfigs.Items {
-		rules, _ := agentconfig.ParseRedact([]byte(configMap.Data[config.RedactKey])) // The webhook has checked them.
-		logger := config.Logger{Payload: agentconfig.Payload(configMap.Data[config.PayloadKey]), Redact: rules}
-		restrictions = append(restrictions, selection.NewRestrictions(configSource, logger.Restrictions())...)
-	}
-	return restrictions
+func (s *Snapshot) configRestrictions() selection.Restrictions {
+	return selection.NewRestrictions(configSource, s.config.Logger.Restrictions())
 }
 
 // addedRestrictions returns the restrictions that bindings add to the model's logger, including those that only the

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
@@ -48,8 +49,9 @@ type Snapshot struct {
 	// ServingConfig is Knative Serving's ConfigMap config-deployment. It is read only if a Revision is to log in
 	// queue-proxy.
 	ServingConfig Item[corev1.ConfigMap]
-	// LoggerConfigs holds Sidenote's ConfigMap config-logger, from whichever namespace it is in.
-	LoggerConfigs   List[corev1.ConfigMap]
+	// LoggerConfig is the ConfigMap config-logger in Sidenote's namespace. config has it, or else the defaults.
+	LoggerConfig    Item[config.Logger]
+	config          *config.Config
 	ClusterBindings List[bindingsv1beta1.ClusterLoggerBinding]
 	NamespaceObject Item[corev1.Namespace]
 	// The objects of Options.Namespace that the control plane reads or writes.

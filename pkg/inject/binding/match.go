@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package binding
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -81,19 +80,4 @@ func (m *Match) Overruled(cfg *config.Config) selection.Restrictions {
 // IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.
 func (m *Match) IsOwnSink(service *servingv1.Service) bool {
 	return m.Sink != nil && sidecar.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
-}
-
-// newLoggedService describes the given Knative Service, with an empty logger. The events of a KServe component carry
-// the names of its InferenceService and component. Any other Service is treated as a predictor under its own name.
-func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
-	name, component, source := selection.DescribeModel(service, &service.Spec.Template)
-	return sidecar.LoggedService{
-		Namespace:        service.Namespace,
-		Service:          service.Name,
-		SettingsService:  settingsService,
-		InferenceService: name,
-		Component:        cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent),
-		Logger:           new(v1beta1.LoggerSpec),
-		MetadataSource:   source,
-	}
 }

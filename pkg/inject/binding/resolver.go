@@ -25,7 +25,6 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding"
 	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding"
 	bindingslisters "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1beta1"
@@ -156,24 +155,10 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 		return nil
 	}
 
-	loggedService := newLoggedService(service)
-	r.apply(decision, &loggedService)
-	loggedService.IsLoggerClusterScoped = winner.IsClusterScoped()
-	loggedService.Limits = r.limits
-	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
-
-	loggedService.Logger = winner.Logger().DeepCopy()
-	// The binding might have bypassed the defaulting webhook.
-	loggedService.Logger.SetDefaults(context.Background())
-
-	// A stale status might hold the addresses of sinks that the spec no longer names.
-	if winner.Status.ObservedGeneration == winner.Generation {
-		loggedService.Sink = winner.Status.Sink
-		loggedService.DeadLetterSink = winner.Status.DeadLetterSink
-		sinkResolved := winner.Status.GetCondition(v1beta1.SinkResolved)
-		loggedService.SinkRefused = sinkResolved.GetReason() == v1beta1.ReasonSinkNotAllowed
+	loggedService := sidecar.LoggedService{
+		Model: r.ServiceModel(service, &service.Spec.Template, decision), SettingsService: settingsService, Limits: r.limits,
 	}
-
+	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 	return &Match{
 		LoggedService: loggedService,
 		Decision:      decision,
@@ -190,15 +175,8 @@ func (r NamespaceResolver) ResolveComponent(
 ) (sidecar.LoggedService, selection.Decision) {
 	decision := r.DecideComponent(component.InferenceService, component.Type)
 	loggedService := component.LoggedService()
-	r.apply(decision, &loggedService)
+	loggedService.Model = r.ComponentModel(component.InferenceService, component.Type, decision)
 	return loggedService, decision
-}
-
-func (r NamespaceResolver) apply(decision selection.Decision, loggedService *sidecar.LoggedService) {
-	loggedService.Restrictions, loggedService.Amendments = decision.Restrictions, decision.Amendments
-	if r.namespace != nil {
-		loggedService.SetNamespaceMetadata(r.namespace)
-	}
 }
 
 // SelectionChangeHandler returns an event handler for bindings and namespaces. It calls onChange for each event that

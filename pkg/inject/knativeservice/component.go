@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -58,16 +59,8 @@ func FindComponent(isvc *v1beta1.InferenceService, serviceName string) (Componen
 // LoggedService returns the component's Knative Service and its logging configuration. The caller fills in the resolved
 // sinks and the namespace limits.
 func (c Component) LoggedService() sidecar.LoggedService {
-	isvc := c.InferenceService
-	return sidecar.LoggedService{
-		Namespace:        isvc.Namespace,
-		Service:          isvc.ServiceName(c.Type),
-		SettingsService:  settingsService,
-		InferenceService: isvc.Name,
-		Component:        c.Type,
-		Logger:           c.Spec.Logger,
-		MetadataSource:   isvc.MetadataObject(),
-	}
+	model := selection.Namespace{}.ComponentModel(c.InferenceService, c.Type, selection.Decision{})
+	return sidecar.LoggedService{Model: model, SettingsService: settingsService}
 }
 
 // labels returns the labels that identify the component's Knative Service and pods.

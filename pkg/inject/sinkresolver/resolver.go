@@ -62,7 +62,7 @@ func (s Resolver) ResolveSinks(
 		loggerConfig: loggerConfig,
 		problems:     problems,
 	}
-	if !loggedService.IsLoggerClusterScoped {
+	if !loggedService.Amendments.IsLoggerClusterScoped {
 		r.loggerNamespace = loggedService.Namespace
 	}
 	destination, deadLetterDestination := loggedService.Destinations(loggerConfig)

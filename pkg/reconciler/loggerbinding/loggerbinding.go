@@ -260,7 +260,8 @@ func (r *Reconciler) resolveSinks(
 
 	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
 	// generation, whose addresses might belong to different sinks.
-	base := sidecar.LoggedService{Logger: b.Logger(), IsLoggerClusterScoped: b.IsClusterScoped()}
+	base := sidecar.LoggedService{Logger: b.Logger()}
+	base.Amendments.IsLoggerClusterScoped = b.IsClusterScoped()
 	if b.Status.ObservedGeneration == b.Generation {
 		base.Sink = b.Status.Sink
 		base.DeadLetterSink = b.Status.DeadLetterSink

@@ -29,7 +29,7 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 			metav1.GetControllerOfNoCopy(s.service).Name).
 			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
 
-	case s.match.IsLoggerClusterScoped && !b.IsClusterScoped():
+	case s.match.Amendments.IsLoggerClusterScoped && !b.IsClusterScoped():
 		if err := explainOverruled(ctx, b, s.match); err != nil {
 			return notBound(bindingsv1beta1.ReasonBanOverruled, err)
 		}

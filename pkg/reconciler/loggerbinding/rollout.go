@@ -164,7 +164,7 @@ func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, mat
 			explanation := effect + " because of " + restriction.String()
 			status.Restrictions = append(status.Restrictions, restriction.String())
 			addMessage(explanation)
-			if match.IsLoggerClusterScoped && !other.IsClusterScoped() {
+			if match.Amendments.IsLoggerClusterScoped && !other.IsClusterScoped() {
 				// An auditor needs to know which services a team restricts.
 				explanation = status.FullName() + ": " + explanation
 			}

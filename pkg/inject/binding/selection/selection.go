@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package selection decides which Knative Services a binding selects, and how several bindings combine. It uses no
-// Kubernetes client, so that the CLI can share these rules with the control plane.
+// Package selection decides which Knative Services a binding selects, how several bindings combine, and which
+// settings result. It uses no Kubernetes client, so that the CLI can share these rules with the control plane.
 package selection
 
 import (

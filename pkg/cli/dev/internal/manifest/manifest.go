@@ -9,17 +9,18 @@ package manifest
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Manifests is the result of Read.
@@ -177,25 +178,21 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 		return nil
 	}
 	meta, namespace := &inferenceService.Metadata, &inferenceService.namespace
-	m := newComponentModel(meta.Name, meta.Namespace, component.componentType)
-	m.Service = (&v1beta1.InferenceService{ObjectMeta: *meta}).ServiceName(component.componentType)
-
-	path := "spec." + m.Component + ".logger"
-	err := inferenceService.decodeStrict(path, *component.Logger, &m.Logger, "sink", "delivery", "spool", "resources")
+	isvc := &v1beta1.InferenceService{ObjectMeta: *meta}
+	bindings := r.bindingsIn(namespace)
+	decision := r.use(bindings.DecideComponent(isvc, component.componentType))
+	logged := bindings.ComponentModel(isvc, component.componentType, decision)
+	logged.LoggerPath = "spec." + string(component.componentType) + ".logger"
+	logged.Logger = new(v1beta1.LoggerSpec)
+	err := inferenceService.decodeStrict(logged.LoggerPath, *component.Logger, logged.Logger,
+		"sink", "delivery", "spool", "resources")
 	if err != nil {
 		return err
 	}
-	m.Logger.FieldPath = path
-
-	isvc := &v1beta1.InferenceService{ObjectMeta: *meta}
-	decision := r.use(r.bindingsIn(namespace).DecideComponent(isvc, component.componentType))
-	source := metadata.Object{
-		Annotations: meta.Annotations, Labels: meta.Labels,
-		NamespaceAnnotations: namespace.Annotations, NamespaceLabels: namespace.Labels,
-	}
 
 	var errs []error
-	for _, problem := range m.resolve(source, decision) {
+	m, problems := resolve(logged, decision)
+	for _, problem := range problems {
 		if !problem.Blocking || problem.Amendment != "" {
 			m.Warnings = append(m.Warnings, problem.String())
 			continue
@@ -207,14 +204,15 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 	return errors.Join(errs...)
 }
 
-// resolve sets Settings and Bindings from Logger and from what bindings add to it.
-func (m *Model) resolve(source metadata.Object, decision selection.Decision) []loggerspec.Problem {
-	m.Bindings = describeDecision(decision)
-	policy := loggerspec.DefaultPolicy()
-	policy.Restrictions, policy.Amendments = decision.Restrictions.Union(), decision.Amendments
-	settings, problems := loggerspec.Resolve(m.Logger, source, policy)
+// resolve returns a model with the settings that it would get in a cluster with the default configuration.
+func resolve(logged selection.Model, decision selection.Decision) (Model, []loggerspec.Problem) {
+	m := newComponentModel(logged.InferenceService, logged.Namespace, logged.Component)
+	m.Service, m.Logger, m.Bindings = logged.Service, logged.Logger.ToSpec(), describeDecision(decision)
+	m.Logger.FieldPath = logged.LoggerPath
+	settings, problems := logged.Settings(config.FromContextOrDefaults(context.Background()))
 	if settings != nil {
 		m.Settings = *settings
+		m.Settings.Sink = agentconfig.Destination{}
 	}
-	return problems
+	return m, problems
 }

@@ -57,7 +57,7 @@ func (r *reader) addStandInModel() {
 	service := knativeService{ObjectMeta: meta, namespace: r.namespace(meta.Namespace)}
 	decision := r.bindingsIn(&service.namespace).Combine(selected)
 	if !r.addBoundModel(service, decision) && len(selected) > 0 {
-		r.addServiceModel(service, new(v1beta1.LoggerSpec), decision) // Amendments need a logger to amend.
+		r.addServiceModel(service, decision)
 	}
 }
 
@@ -66,19 +66,17 @@ func (r *reader) addBoundModel(service knativeService, decision selection.Decisi
 	if r.use(decision).Winner == nil {
 		return false
 	}
-	r.addServiceModel(service, decision.Winner.Logger(), decision)
+	r.addServiceModel(service, decision)
 	return true
 }
 
-func (r *reader) addServiceModel(service knativeService, logger *v1beta1.LoggerSpec, decision selection.Decision) {
-	name, component, source := selection.DescribeModel(&service, &service.template)
-	source.NamespaceAnnotations, source.NamespaceLabels = service.namespace.Annotations, service.namespace.Labels
-	model := newComponentModel(name, service.Namespace, cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent))
-	model.Service = service.Name
-	model.Logger = logger.ToSpec()
-	model.Logger.FieldPath = "spec.logger"
+func (r *reader) addServiceModel(service knativeService, decision selection.Decision) {
+	logged := r.bindingsIn(&service.namespace).ServiceModel(&service, &service.template, decision)
+	logged.Logger = cmp.Or(logged.Logger, new(v1beta1.LoggerSpec)) // The amendments of a stand-in need a logger to amend.
+	logged.LoggerPath = "spec.logger"
+	model, problems := resolve(logged, decision)
 	// The binding has passed admission, so a cluster would report these in its status.
-	for _, problem := range model.resolve(source, decision) {
+	for _, problem := range problems {
 		model.Warnings = append(model.Warnings, problem.String())
 	}
 	for _, ignored := range slices.Concat(decision.Overruled.Strings(), decision.IgnoredAttributes()) {
