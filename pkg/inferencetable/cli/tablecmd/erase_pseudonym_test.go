@@ -326,7 +326,12 @@ func TestSearchForMissingKeysFetchesFewValues(t *testing.T) {
 		for _, isOld := range []bool{false, true} {
 			counter := &groupCounter{Querier: servers[0], isOld: isOld}
 			got, err := erasure.Table{Querier: counter}.FindMissingKeys(t.Context(), table.Filter{}.With(field, "7"), nil)
-			if err != nil || !slices.Equal(got, want) || (counter.groups > rows) != isOld {
+			if isOld {
+				// The erasure must fail, because it would otherwise miss the rows of a key.
+				if err == nil {
+					t.Errorf("%s: got %q and %v from a server that refuses the search", field, got, err)
+				}
+			} else if err != nil || !slices.Equal(got, want) || counter.groups > rows {
 				t.Errorf("%s, old: %t: got %q from %d groups and %v, want %q", field, isOld, got, counter.groups, err, want)
 			}
 		}

@@ -8,7 +8,6 @@ package erasure
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -128,10 +127,6 @@ func (t Table) visitValues(
 	}
 	query := table.AggregateQuery{Filter: candidates(scope, field, known), GroupBy: []string{field}, Limit: maxGroups}
 	found, err := t.Querier.Aggregate(ctx, query)
-	if errors.Is(err, table.ErrInvalid) { // A server of 0.5 compares only columns by order.
-		query.Filter, query.Limit = scope, table.MaxGroups
-		found, err = t.Querier.Aggregate(ctx, query)
-	}
 	seen := slices.Clone(known)
 	for _, group := range found.Groups {
 		visit(group.Values[0])
