@@ -53,6 +53,9 @@ func (r Redact) Validate() error {
 		return fixable.Errorf("redact.keep: has no effect, because it applies only to the values and patterns beside it").
 			WithRemedy("add it to the logger that has those rules")
 	}
+	if r.IsZero() {
+		return nil
+	}
 	if (RedactSources{r}).exceedsSizeLimit() {
 		return errSizeLimit
 	}
@@ -116,6 +119,7 @@ var ErrPatternLimit = fixable.Errorf("the patterns in redact are too large, so s
 // CheckLimits returns an error if the rules together are too large for a sidecar. It compiles none of them.
 func (rs RedactSources) CheckLimits() error {
 	switch rs = rs.compact(); {
+	case len(rs) == 0:
 	case rs.exceedsSizeLimit():
 		return errSizeLimit
 	case rs.exceedsPatternLimit():

@@ -167,7 +167,6 @@ func (r *resolver) resolveMetadata() {
 		delete(attributes, attribute.Name)
 	}
 	r.settings.Metadata = attributes
-	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 
 	// The agent reads these headers without being asked to, and does not have the list of denied keys.
 	for _, header := range metadata.SessionHeaders() {

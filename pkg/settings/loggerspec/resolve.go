@@ -126,6 +126,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 		r.rejectError(Invalid, err, "")
 		return nil, r.problems
 	}
+	r.settings.DeniedValues = deniedValuePatterns(policy.DeniedValues) // Validate would compile them again.
 	return r.settings, r.problems
 }
 
@@ -219,7 +220,7 @@ func (r *resolver) resolveSampling() {
 	}
 
 	r.settings.Sampling = agentconfig.Sampling{Percent: percent, By: sampling.By}
-	// An older sidecar would report the default as a field that it ignores.
+	// The default has one form, so that equal settings compare equal.
 	if sampling.Of != agentconfig.SampleExchanges {
 		r.settings.Sampling.Of = sampling.Of
 	}

@@ -42,8 +42,9 @@ func DefaultDenylist() Denylist {
 
 // Match reports whether key is denied, and returns the first pattern that matches it.
 func (d Denylist) Match(key string) (pattern string, denied bool) {
+	lowerKey := strings.ToLower(key)
 	for _, pattern := range d {
-		matches := wildcard.Match(strings.ToLower(pattern), strings.ToLower(key))
+		matches := wildcard.Match(strings.ToLower(pattern), lowerKey)
 		if matches && (pattern != tokenPattern || mayNameSecretToken(key)) {
 			return pattern, true
 		}
@@ -80,6 +81,9 @@ func deniesKey(pattern, key string, source Source) bool {
 
 // ScaleTokenCount returns source with the scale 1, if only that spares it from the list. Then only numbers pass.
 func (d Denylist) ScaleTokenCount(source Source) Source {
+	if source.Key() == "" {
+		return source
+	}
 	scaled := source
 	scaled.Scale = cmp.Or(source.Scale, 1)
 	_, isDenied := d.MatchSource(source)
