@@ -41,7 +41,7 @@ import (
 
 // The oracle is what the settings server tells the sidecars. It shares no code with the comparison, not even Covers.
 func TestPreviewAndWarningsNameTheServicesThatChange(t *testing.T) {
-	const seeds, editsPerSeed = 10, 20
+	const seeds, editsPerSeed = 10, 30
 	seen := make(map[string]int)
 	for seed := range uint64(seeds) {
 		random := rand.New(rand.NewPCG(seed, 204))
@@ -49,8 +49,8 @@ func TestPreviewAndWarningsNameTheServicesThatChange(t *testing.T) {
 		c.patchISVC("metadata: {labels: {tier: gold}}")
 		c.putNamespace(testNamespace, inProduction)
 		c.putNamespace("other")
-		c.createReadyService("gold", "metadata: {labels: {tier: gold}}")
-		c.createReadyService("plain")
+		c.createReadyService("gold", "metadata: {labels: {tier: gold}, annotations: {example.com/site: berlin}}")
+		c.createReadyService("plain", "metadata: {annotations: {example.com/cost: '1'}}")
 		c.createReadyService("excluded", "metadata: {labels: {bindings.knative.dev/exclude: 'true'}}")
 		c.createReadyService("far", "metadata: {namespace: other, labels: {tier: gold}}")
 		if seed%5 == 0 {
@@ -110,7 +110,7 @@ func TestPreviewAndWarningsNameTheServicesThatChange(t *testing.T) {
 			}
 		}
 	}
-	const kinds, services = 2*6 + 3, 5
+	const kinds, services = 2*6 + 2 + 10, 5
 	if len(seen) != kinds+services {
 		t.Errorf("got the differences %v, want every kind and every service", seen)
 	}
@@ -143,10 +143,15 @@ func editBinding(random *rand.Rand, name string, stored []string) []string {
 		logger("", "", "payloadOptOutHeader: X-A", "payloadOptOutHeader: x-a", "payloadOptOutHeader: X-B"),
 		logger("", "redact: {fields: [salary]}", "redact: {fields: [bonus, salary]}", "redact: {pseudonyms: [userid]}",
 			"redact: {values: [email]}", "redact: {values: [email], keep: [a@b.example]}", "redact: {patterns: ['A=a+']}"),
+		logger("", "", "metadataAnnotations: [example.com/site]", "metadataAnnotations: [example.com/*]",
+			"metadata: [{attribute: site, header: X-Site}]", "metadata: [{attribute: site, field: site}]",
+			"metadata: [{attribute: site, label: tier}]"),
 		logger("", "", "url: http://audit.example", "url: http://audit.example/b", broker+"models}}", broker+"other}}"),
 		logger("", "usageEvents: true"),
 		logger("", "mode: all", "mode: response", "paths: [/a, /b]", "paths: [/b, /a]", "sampling: {percent: '5'}",
 			"sampling: {percent: '5.0', of: Exchanges}", "sampling: {percent: '5', of: Bodies}", "maxPayloadBytes: 1000"),
+		logger("", "", "streams: merged", "streams: frames", "delivery: {retry: 3}",
+			"delivery: {deadLetterSink: {uri: 'http://a.example'}}", "delivery: {deadLetterSink: {uri: 'http://b.example'}}"),
 	}
 	for i := range stored {
 		if random.IntN(4) > 0 {
@@ -162,7 +167,7 @@ type validatableObject interface {
 }
 
 func newRandomBinding(name string, patches []string) validatableObject {
-	const firstThatLogs = 5
+	const firstThatLogs = 6
 	if patches[0] == amends {
 		patches = patches[:firstThatLogs]
 	}
@@ -194,16 +199,56 @@ func diffSettings(before, after map[string]*agentconfig.Settings) sets.Set[strin
 				differences.Insert(name + verb + kind)
 			}
 		}
+		if a.Off || b.Off {
+			continue
+		}
+		attributesA, attributesB, deadA, deadB := attributesOf(a), attributesOf(b), deadLetterURL(a), deadLetterURL(b)
+		for attribute := range attributesA {
+			if attributesB[attribute] == "" {
+				differences.Insert(name + " ends attribute")
+			}
+		}
+		maps.DeleteFunc(attributesB, func(attribute, value string) bool { return attributesA[attribute] == value })
+		if deadA != deadB && deadA != "" {
+			differences.Insert(name + " ends dead")
+		}
+		// While bodies stay omitted, a rule neither starts nor ends.
+		for secret := range hidden(a).SymmetricDifference(hidden(b)) {
+			kind := kindOf(secret)
+			isBanned := a.Payload == agentconfig.PayloadNone && b.Payload == agentconfig.PayloadNone
+			if isBanned && !differences.HasAny(name+" starts "+kind, name+" ends "+kind) {
+				differences.Insert(name + " changes " + kind)
+			}
+		}
 		for field, differs := range map[string]bool{
-			"mode": a.Mode != b.Mode, "sampling": a.Sampling != b.Sampling,
+			"metadata": len(attributesB) > 0, "delivery.deadLetterSink": deadA != deadB && deadB != "",
+			"delivery": !reflect.DeepEqual(a.Delivery.Retry, b.Delivery.Retry), "maxPayloadBytes": a.MaxPayloadBytes != b.MaxPayloadBytes,
+			"streams": (a.Streams == agentconfig.StreamFrames) != (b.Streams == agentconfig.StreamFrames),
+			"mode":    a.Mode != b.Mode, "sampling": a.Sampling != b.Sampling,
 			"paths": !sets.New(a.Paths...).Equal(sets.New(b.Paths...)),
 		} {
-			if differs && !a.Off && !b.Off {
+			if differs {
 				differences.Insert(name + " changes " + field)
 			}
 		}
 	}
 	return differences
+}
+
+// attributesOf maps each attribute that events can have to its value or its source.
+func attributesOf(s *agentconfig.Settings) map[string]string {
+	attributes := make(map[string]string)
+	maps.Copy(attributes, s.Metadata)
+	for _, attribute := range s.Attributes {
+		if attribute.Field == "" || s.Payload != agentconfig.PayloadNone {
+			attributes[attribute.Name] = fmt.Sprint(attribute)
+		}
+	}
+	return attributes
+}
+
+func deadLetterURL(s *agentconfig.Settings) string {
+	return cmp.Or(s.Delivery.DeadLetterSink, new(agentconfig.Destination)).URL
 }
 
 // findLacking returns the kinds of what a has and b lacks.
@@ -312,22 +357,32 @@ func (r clusterReader) store(object runtime.Object) []any {
 	return r.c.listers[reflect.TypeOf(object)].List()
 }
 
-// BenchmarkReview edits an amendment of all services. Each namespace has a binding that logs its ten services.
+// BenchmarkReview edits the rules or the attributes of an amendment of all services.
+// Each namespace has a binding that logs its ten services, and each
+// service has its own values for the attributes.
 func BenchmarkReview(b *testing.B) {
-	for _, count := range []int{10, 10000} {
-		b.Run(fmt.Sprint(count, " services"), func(b *testing.B) {
+	const count = 10000
+	for name, edit := range map[string]string{
+		"rules": "spec: {logger: {redact: {fields: [bonus]}}}", "attributes": "spec: {logger: {metadataAnnotations: null}}",
+	} {
+		b.Run(name, func(b *testing.B) {
 			c := newFakeCluster(new(testing.T))
-			c.put(NewClusterBinding("privacy", withRedact))
+			stored := []string{amends, withRedact, "spec: {logger: {metadataAnnotations: [cost]}}"}
+			c.put(NewClusterBinding("privacy", stored...))
 			for i := range count {
 				namespace := fmt.Sprint("team-", i/10)
 				if i%10 == 0 {
 					c.put(NewNamespace(namespace))
-					c.put(NewLoggerBinding(bindingName, "metadata: {namespace: "+namespace+"}"))
+					c.put(NewLoggerBinding(bindingName, "metadata: {namespace: "+namespace+"}",
+						"spec: {logger: {metadataAnnotations: [team, owner, example.com/*]}}"))
 				}
 				name := fmt.Sprint("model-", i)
-				c.services[name] = &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+				c.services[name] = &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
+					Namespace: namespace, Name: name,
+					Annotations: map[string]string{"team": namespace, "owner": name, "cost": name, "example.com/version": name},
+				}}
 			}
-			reviewer, edited := c.newReviewer(), NewClusterBinding("privacy", "spec: {logger: {redact: {fields: [bonus]}}}")
+			reviewer, edited := c.newReviewer(), NewClusterBinding("privacy", append(stored, edit)...)
 			for b.Loop() {
 				if got := reviewer.Review(c.ctx, edited).Error(); !strings.Contains(got, fmt.Sprintf("and %d more", count-8)) {
 					b.Fatal(got)

@@ -131,6 +131,13 @@ func TestWebhookWarnsOfWhatAnEditEnds(t *testing.T) {
 			[]string{withPattern("A", 60000), withEffectLog}, []string{amends, withPattern("B", 60000)}, withPattern("B", 1000), "ends payload: None in",
 		},
 
+		"an attribute": {nil, []string{"spec: {logger: {metadata: [{attribute: app, label: app}]}}"},
+			"spec: {logger: {metadata: null}}", "ends the attribute app" + both},
+		"a dead letter sink": {nil, []string{"spec: {logger: {delivery: {deadLetterSink: {uri: 'http://a.example/secret'}}}}"},
+			"spec: {logger: {delivery: null}}", "ends the dead letter sink http://a.example" + both},
+
+		"an attribute without a value": {nil, []string{"spec: {logger: {metadata: [{attribute: app, label: none}]}}"},
+			"spec: {logger: {metadata: null}}", ""},
 		"another binding has the rule": {[]string{withRedact, withEffectLog}, []string{amends, withRedact}, none, ""},
 		"a ban covers the rule":        {[]string{withBan, withEffectLog}, []string{amends, withRedact}, none, ""},
 		"nothing is logged":            {[]string{none}, []string{amends, withBan}, none, ""},
@@ -146,6 +153,17 @@ func TestWebhookWarnsOfWhatAnEditEnds(t *testing.T) {
 		edited.Generation++
 		assertWarnings(t, apis.WithinUpdate(c.withTakeoverReview(), stored), map[string]warningTest{name: {edited, test.want}})
 	}
+}
+
+// KServe keeps the annotations in the template, which the webhook does not list.
+func TestWebhookAssumesTheAnnotationsOfKServesModels(t *testing.T) {
+	c := newFakeCluster(t)
+	c.put(NewLoggerBinding(bindingName, "spec: {logger: {metadataAnnotations: [cost]}}"))
+	c.createReadyService("plain")
+	c.createReadyService("iris-predictor", "metadata: {labels: {serving.kserve.io/inferenceservice: iris}}")
+	assertWarnings(t, bindingsv1beta1.WithReview(c.ctx, c.newReviewer().Review), map[string]warningTest{
+		"removed": {NewLoggerBinding(bindingName), "ends the attribute cost for 1 service: models/iris-predictor"},
+	})
 }
 
 // withTakeoverReview returns a context in which validation finds the Knative Services iris and noisy.

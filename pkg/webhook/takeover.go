@@ -31,8 +31,14 @@ import (
 // takeoverTimeout limits the search for services. The API server waits 10 s for the whole admission request.
 const takeoverTimeout = 4 * time.Second
 
+// These begin the warnings that limitWarnings puts first.
+const (
+	uncheckedWarning = "could not check whether this binding replaces, overrules or ends anything"
+	endsWarning      = "this change ends "
+)
+
 // TakeoverReviewer warns of a binding that starts to log Knative Services, replaces a team's binding or overrules one,
-// and of one that ends their logging, their sink, a restriction or their usage events.
+// and of one that ends their logging, a sink, a restriction, an attribute or their usage events.
 type TakeoverReviewer struct {
 	BindingResolver binding.Resolver
 	// Client lists the Knative Services. Bindings rarely change, so that costs less than a cache.
@@ -56,7 +62,7 @@ func (r TakeoverReviewer) Review(ctx context.Context, object metav1.Object) (war
 
 	services, err := r.findLosses(ctx, proposed)
 	if err != nil {
-		warn(fmt.Sprintf("could not check whether this binding replaces, overrules or ends anything (%v)", err))
+		warn(fmt.Sprintf("%s (%v)", uncheckedWarning, err))
 	}
 	for loss, names := range services {
 		slices.Sort(names)
@@ -100,7 +106,7 @@ func describeLosses(proposed selection.Binding, change selection.Change) (losses
 		add(part+" will be ignored for ", cause)
 	}
 	for _, part := range change.Ends {
-		losses = append(losses, loss{before: "this change ends " + part + " for ", isCounted: true})
+		losses = append(losses, loss{before: endsWarning + part + " for ", isCounted: true})
 	}
 	return losses
 }
@@ -125,7 +131,7 @@ func (r TakeoverReviewer) findLosses(ctx context.Context, proposed selection.Bin
 			resolvers[object.GetNamespace()] = resolver
 		}
 		hasComponents = hasComponents || selection.IsOwnedBySidenote(object)
-		for name, change := range comparison.Compare(resolver.Namespace, object) {
+		for name, change := range comparison.Compare(resolver.Namespace, object, nil) {
 			for _, loss := range describeLosses(proposed, change) {
 				losses[loss] = append(losses[loss], object.GetNamespace()+"/"+name)
 			}

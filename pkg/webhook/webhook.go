@@ -63,13 +63,15 @@ func NewValidationController(ctx context.Context, watcher configmap.Watcher) *co
 	}
 	const disallowUnknownFields = false
 
-	return validation.NewAdmissionController(ctx,
+	impl := validation.NewAdmissionController(ctx,
 		"validation.webhook.serving.kubeflow.org",
 		"/resource-validation",
 		resources,
 		withValidationContext,
 		disallowUnknownFields,
 	)
+	impl.Reconciler = warningLimiter{impl.Reconciler.(admissionReconciler)}
+	return impl
 }
 
 // NewConfigValidationController creates the validating webhook that rejects Sidenote ConfigMaps that fail to parse.

@@ -124,7 +124,7 @@ func runPreview(
 	case len(preview.Items) > 0:
 		err = preview.WriteText(cmd.OutOrStdout())
 	case len(preview.Gaps) == 0:
-		cmd.PrintErrln("No service would change its logging, sink, restrictions, usageEvents, paths, mode or sampling.")
+		cmd.PrintErrln("No service would change its settings.")
 	}
 	return cmp.Or(err, preview.Err())
 }

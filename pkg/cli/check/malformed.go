@@ -27,7 +27,7 @@ func listEach[T any, P objectPointer[T]](c *collector, into *List[T], r resource
 		*into = List[T]{Items: make([]T, len(objects.Items)), IsAbsent: objects.IsAbsent, Err: objects.Err}
 		for i, data := range objects.Items {
 			object := P(&into.Items[i])
-			err := jsonv2.Unmarshal(data, object, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
+			err := decodeWithPaths(data, object)
 			if err == nil {
 				continue
 			}
@@ -35,6 +35,11 @@ func listEach[T any, P objectPointer[T]](c *collector, into *List[T], r resource
 			into.Malformed = append(into.Malformed, malformedError{r.plural, objectKey(object), invalidField(err)})
 		}
 	})
+}
+
+// decodeWithPaths decodes JSON, and returns an error that invalidField can read.
+func decodeWithPaths(data []byte, into any) error {
+	return jsonv2.Unmarshal(data, into, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 }
 
 // invalidField returns the path of the field that an error of decoding is about.

@@ -14,9 +14,12 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
@@ -45,15 +48,14 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 	if slices.ContainsFunc(file, func(b FileBinding) bool { return b.IsClusterScoped() || b.Namespace != all.Namespace }) {
 		all.Namespace = allNamespaces
 	}
-	cfg, err := all.readForPreview(newCollector(ctx, cluster))
-	if err != nil {
+	if err := all.readForPreview(newCollector(ctx, cluster)); err != nil {
+		return nil, err
+	}
+	if err := all.admit(ctx, file); err != nil {
 		return nil, err
 	}
 	var proposed []selection.Binding
 	for _, b := range file {
-		if err := b.object.Validate(config.ToContext(ctx, cfg)).Filter(apis.ErrorLevel); err != nil {
-			return nil, fmt.Errorf("%s is invalid: %w", b, err)
-		}
 		proposed = append(proposed, b.Binding)
 	}
 
@@ -64,11 +66,32 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 	if all.Bindings.IsAbsent {
 		preview.Gaps = append(preview.Gaps, "the control plane is not installed")
 	}
-	comparison := selection.NewComparison(cfg, proposed...)
+	comparison := selection.NewComparison(all.config, proposed...)
+	add := func(s *Snapshot, model, template metav1.Object) {
+		if !selector.Matches(labels.Set(model.GetLabels())) {
+			return
+		}
+		for name, change := range comparison.Compare(s.bindings, model, template) {
+			if len(change.Starts)+len(change.Ends)+len(change.Changes) > 0 {
+				preview.Items = append(preview.Items, ChangedService{Namespace: s.Namespace, Name: name, Change: change})
+			}
+		}
+	}
+	// A sidecar in queue-proxy needs no port, so only there can it run beside KServe's agent.
+	usesQueueProxy := slices.ContainsFunc(all.KnativeServices.Items, func(service KnativeService) bool {
+		return service.Spec.Template.Annotations[bindings.AgentAnnotationKey] != ""
+	})
 	for _, s := range all.split() {
 		s.indexBindings()
-		addChanges(preview, comparison, s.bindings, s.KnativeServices, selector)
-		addChanges(preview, comparison, s.bindings, s.InferenceServices, selector)
+		for i := range s.KnativeServices.Items {
+			service := &s.KnativeServices.Items[i]
+			if usesQueueProxy || !isLeftToKServeAgent(service) {
+				add(s, service, &service.Spec.Template)
+			}
+		}
+		for i := range s.InferenceServices.Items {
+			add(s, &s.InferenceServices.Items[i], nil)
+		}
 	}
 	slices.SortFunc(preview.Items, func(a, b ChangedService) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
@@ -76,8 +99,8 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 	return preview, nil
 }
 
-// readForPreview reads only what decides the settings of sidecars, and returns the cluster's configuration.
-func (o *clusterObjects) readForPreview(c *collector) (_ *config.Config, err error) {
+// readForPreview reads only what decides the settings of sidecars.
+func (o *clusterObjects) readForPreview(c *collector) error {
 	c.readInstallation(&o.Snapshot)
 	c.readManagedModels(&o.Snapshot)
 	list(c, &o.namespaces, resource{"", "v1", "namespaces"}, "")
@@ -87,20 +110,42 @@ func (o *clusterObjects) readForPreview(c *collector) (_ *config.Config, err err
 	// This one matters only to the limits of maxPayloadBytes and resources, so its defaults will do.
 	agent := readConfig(c, &o.Snapshot, config.AgentConfigName, config.NewAgentFromConfigMap)
 	o.config.Agent = cmp.Or(agent.Value, o.config.Agent)
-	return o.config, cmp.Or(c.ctx.Err(), o.KnativeServices.Err)
+	return cmp.Or(c.ctx.Err(), o.KnativeServices.Err)
 }
 
-func addChanges[T any, P objectPointer[T]](
-	p *Preview, comparison *selection.Comparison, namespace selection.Namespace, models List[T], selector labels.Selector,
-) {
-	for i := range models.Items {
-		model := P(&models.Items[i])
-		for name, change := range comparison.Compare(namespace, model) {
-			if len(change.Starts)+len(change.Ends)+len(change.Changes) > 0 && selector.Matches(labels.Set(model.GetLabels())) {
-				p.Items = append(p.Items, ChangedService{Namespace: model.GetNamespace(), Name: name, Change: change})
-			}
+// admit returns an error for the first binding that the API server or the webhook would reject.
+func (o *clusterObjects) admit(ctx context.Context, file []FileBinding) error {
+	namespaces, stored := sets.New(""), make(map[string]any)
+	for _, namespace := range o.namespaces.Items {
+		namespaces.Insert(namespace.Name)
+	}
+	for i := range o.Bindings.Items {
+		stored[objectKey(&o.Bindings.Items[i])] = &o.Bindings.Items[i]
+	}
+	for i := range o.ClusterBindings.Items {
+		stored[objectKey(&o.ClusterBindings.Items[i])] = &o.ClusterBindings.Items[i]
+	}
+	for _, b := range file {
+		if o.namespaces.Err == nil && !namespaces.Has(b.Namespace) && !b.hasNamespaceInFile {
+			return fmt.Errorf("%s is invalid: metadata.namespace: the namespace %q does not exist: "+
+				"correct it, or add the Namespace to the file", b, b.Namespace)
+		}
+		ctx := config.ToContext(ctx, o.config)
+		if baseline, isUpdate := stored[objectKey(b)]; isUpdate {
+			ctx = apis.WithinUpdate(ctx, baseline)
+		}
+		if err := b.object.Validate(ctx).Filter(apis.ErrorLevel); err != nil {
+			return fmt.Errorf("%s is invalid: %w", b, err)
 		}
 	}
+	return nil
+}
+
+// isLeftToKServeAgent reports whether KServe's agent takes the port of a sidecar, and no older Revision can have one.
+func isLeftToKServeAgent(service *KnativeService) bool {
+	container, _ := findAgent(&service.Spec.Template)
+	servesOlder := slices.ContainsFunc(service.Status.Traffic, func(t TrafficTarget) bool { return !t.LatestRevision })
+	return selection.FindKServeAgent(&service.Spec.Template) != "" && container == "" && !servesOlder
 }
 
 // WriteText writes the items as a table in the style of kubectl.

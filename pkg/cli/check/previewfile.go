@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"knative.dev/pkg/apis"
 	kjson "sigs.k8s.io/json"
@@ -33,15 +36,18 @@ var documentSeparator = regexp.MustCompile(`(?m)^---`)
 // FileBinding is a binding in a manifest.
 type FileBinding struct {
 	selection.Binding
-	object apis.Validatable
+	object             apis.Validatable
+	hasNamespaceInFile bool
 }
 
 // ReadBindings returns the bindings among the manifests in a file, of which there must be one. namespace is the default
 // for a LoggerBinding. As with kubectl apply, a later binding replaces an earlier one of its name.
 func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ error) {
-	seen := map[types.NamespacedName]bool{}
-	add := func(item runtime.Object) error {
-		object := item.(*unstructured.Unstructured)
+	seen, namespaces := map[types.NamespacedName]bool{}, map[string]bool{}
+	add := func(object *unstructured.Unstructured) error {
+		if object.GetAPIVersion() == "v1" && object.GetKind() == "Namespace" {
+			namespaces[object.GetName()] = true
+		}
 		kind, group := object.GetKind(), bindingsv1beta1.SchemeGroupVersion.Group
 		if !strings.HasSuffix(kind, "LoggerBinding") && object.GroupVersionKind().Group != group {
 			return nil
@@ -76,11 +82,12 @@ func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ erro
 		case errors.Is(err, io.EOF) && len(found) == 0:
 			return nil, errors.New("must have a LoggerBinding or a ClusterLoggerBinding")
 		case errors.Is(err, io.EOF):
+			for i := range found {
+				found[i].hasNamespaceInFile = namespaces[found[i].Namespace]
+			}
 			return found, nil
-		case err == nil && object.IsList():
-			err = object.EachListItem(add)
-		case err == nil:
-			err = add(&object)
+		case err == nil && len(object.Object) > 0:
+			err = visitObjects(&object, add)
 		}
 		if err != nil {
 			return nil, err
@@ -88,34 +95,106 @@ func ReadBindings(file io.Reader, namespace string) (found []FileBinding, _ erro
 	}
 }
 
-// decodeBinding refuses what the CRDs' schemas would refuse, as far as that would mislead a preview.
+// visitObjects visits an object, or those in a list at any depth, as kubectl does.
+func visitObjects(object *unstructured.Unstructured, visit func(*unstructured.Unstructured) error) error {
+	kind := object.GetKind()
+	switch {
+	case kind == "" || object.GetAPIVersion() == "":
+		return fmt.Errorf("the object %q must have apiVersion and kind", object.GetName())
+	case strings.HasSuffix(kind, "List") && object.Object["items"] == nil:
+		return nil
+	case object.Object["items"] == nil:
+		return visit(object)
+	case !object.IsList():
+		return fmt.Errorf("items of a %s must be a list", kind)
+	}
+	return object.EachListItem(func(element runtime.Object) error {
+		item := element.(*unstructured.Unstructured)
+		if item.GetKind() == "" && item.GetAPIVersion() == "" {
+			item.SetGroupVersionKind(object.GroupVersionKind().GroupVersion().WithKind(strings.TrimSuffix(kind, "List")))
+		}
+		return visitObjects(item, visit)
+	})
+}
+
+// dropNulls removes the fields without a value, as the API server does. That rejects a null in a list.
+func dropNulls(value any, path *field.Path) (errs field.ErrorList) {
+	switch value := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(value, func(_ string, child any) bool { return child == nil })
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			errs = append(errs, dropNulls(value[key], path.Child(key))...)
+		}
+	case []any:
+		for i, item := range value {
+			errs = append(errs, dropNulls(item, path.Index(i))...)
+		}
+	case nil:
+		errs = append(errs, field.Required(path, "give the item a value, or remove it"))
+	}
+	return errs
+}
+
+// decodeBinding refuses what the CRDs' schemas would refuse.
 func decodeBinding(object *unstructured.Unstructured, namespace string) (b FileBinding, err error) {
 	delete(object.Object, "status") // That of an exported binding may have the address of another sink.
-	decode := func(into any) error {
-		data, _ := object.MarshalJSON() // It was decoded from JSON.
-		unknownFields, err := kjson.UnmarshalStrict(data, into)
-		return errors.Join(append(unknownFields, err)...)
-	}
+	errs := dropNulls(object.Object, nil)
 	switch version := bindingsv1beta1.SchemeGroupVersion; object.GroupVersionKind() {
 	case version.WithKind("ClusterLoggerBinding"):
 		object.SetNamespace("") // Kustomize sets one on any kind that it does not know.
 		typed := new(bindingsv1beta1.ClusterLoggerBinding)
-		err = decode(typed)
-		b = FileBinding{selection.FromClusterBinding(typed), typed}
+		err = decodeStrict(object, typed)
+		b = FileBinding{Binding: selection.FromClusterBinding(typed), object: typed}
 	case version.WithKind("LoggerBinding"):
-		object.SetNamespace(cmp.Or(object.GetNamespace(), namespace))
 		typed := new(bindingsv1beta1.LoggerBinding)
-		err = decode(typed)
-		b = FileBinding{selection.FromLoggerBinding(typed), typed}
+		err = decodeStrict(object, typed)
+		typed.Namespace = cmp.Or(typed.Namespace, namespace)
+		b = FileBinding{Binding: selection.FromLoggerBinding(typed), object: typed}
+		subject := typed.Spec.Subject
+		if subject.APIVersion != "serving.knative.dev/v1" || subject.Kind != "Service" {
+			errs = append(errs, field.Required(subjectPath, "set apiVersion to serving.knative.dev/v1 and kind to Service"))
+		}
+		if (subject.Name == "") == (subject.Selector == nil) {
+			errs = append(errs, field.Required(subjectPath, "set either name or selector"))
+		}
 	default:
 		return b, fmt.Errorf("must be a LoggerBinding or a ClusterLoggerBinding with apiVersion: %s", version)
 	}
-	effect := cmp.Or(b.Spec.Effect, bindingsv1beta1.EffectLog)
 	switch {
-	case err == nil && (b.Name == "" || b.Spec.Logger == nil):
-		err = errors.New("must have metadata.name and spec.logger")
-	case effect != bindingsv1beta1.EffectLog && effect != bindingsv1beta1.EffectAmend:
-		err = errors.New("spec.effect must be Log or Amend")
+	case err != nil:
+		return b, err
+	case b.Name == "" || b.Spec.Logger == nil:
+		return b, errors.New("must have metadata.name and spec.logger")
+	case len(validation.IsDNS1123Subdomain(b.Name)) > 0:
+		return b, errors.New("metadata.name must have only lowercase letters, digits, - and dots, as in a host name")
+	case b.Spec.Logger.MaxPayloadBytes != nil && *b.Spec.Logger.MaxPayloadBytes < 1:
+		return b, errors.New("spec.logger.maxPayloadBytes must be at least 1")
 	}
-	return b, err
+	for _, enum := range enums {
+		value, isSet, _ := unstructured.NestedString(object.Object, strings.Split(enum[0], ".")...)
+		if isSet && !slices.Contains(enum[1:], value) {
+			return b, fmt.Errorf("%s must be %s", enum[0], strings.Join(enum[1:], " or "))
+		}
+	}
+	return b, errs.ToAggregate()
+}
+
+var subjectPath = field.NewPath("spec", "subject")
+
+// enums has the fields whose values only the CRDs' schemas check, each followed by those values.
+var enums = [][]string{
+	{"spec.effect", "Log", "Amend"},
+	{"spec.rollout", "OnNextChange", "Now", "Always"},
+	{"spec.logger.payload", "All", "None"},
+}
+
+// decodeStrict returns an error that names each unknown field, or the first field of another type.
+func decodeStrict(object *unstructured.Unstructured, into any) error {
+	data, _ := object.MarshalJSON() // It was decoded from JSON.
+	unknownFields, err := kjson.UnmarshalStrict(data, into)
+	if err != nil {
+		return fmt.Errorf("%s has the wrong type or format: see kubectl explain, and put quotes around a string "+
+			"such as \"5\" or \"true\"", invalidField(decodeWithPaths(data, into)))
+	}
+	return errors.Join(unknownFields...)
 }

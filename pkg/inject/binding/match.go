@@ -79,5 +79,5 @@ func (m *Match) Overruled(cfg *config.Config) selection.Restrictions {
 
 // IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.
 func (m *Match) IsOwnSink(service *servingv1.Service) bool {
-	return m.Sink != nil && sidecar.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
+	return m.Sink != nil && selection.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
 }

@@ -64,9 +64,10 @@ func NewServingStore(ctx context.Context, onAfterStore ...func(name string, valu
 	watchOptional(servingconfig.FeaturesConfigName, servingStore.OnConfigChanged)
 	watchOptional(autoscalerconfig.ConfigName, servingStore.OnConfigChanged)
 
-	deploymentConfig := new(deploymentStore)
+	deploymentConfig, resources := new(deploymentStore), new(resourcesStore)
 	watchOptional(deployment.ConfigName, func(configMap *corev1.ConfigMap) {
 		deploymentConfig.configMap.Store(configMap)
+		resources.update(configMap)
 		for _, callback := range onAfterStore {
 			callback(configMap.Name, nil)
 		}
@@ -75,7 +76,7 @@ func NewServingStore(ctx context.Context, onAfterStore ...func(name string, valu
 	if err := watcher.Start(ctx.Done()); err != nil {
 		logger.Fatalw("Failed to watch the Knative Serving ConfigMaps", "namespace", namespace, "error", err)
 	}
-	return compositeStore{servingStore, deploymentConfig}
+	return compositeStore{servingStore, deploymentConfig, resources}
 }
 
 // compositeStore combines several config stores into one.

@@ -15,8 +15,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"knative.dev/pkg/kmap"
 	"knative.dev/serving/pkg/apis/autoscaling"
-	"knative.dev/serving/pkg/deployment"
+	"knative.dev/serving/pkg/apis/serving"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
@@ -33,6 +34,36 @@ type NamespaceLimits struct {
 	Quotas []*corev1.ResourceQuota
 	// HasRunningPods is true if the usage in Quotas already includes pods of the model.
 	HasRunningPods bool
+	// QueueProxy are the resources of the container that Knative Serving adds to each pod.
+	QueueProxy corev1.ResourceRequirements
+}
+
+// forTemplate applies the annotations with which a template overrides the resources of queue-proxy.
+func (l NamespaceLimits) forTemplate(template *Template) NamespaceLimits {
+	requests, limits := make(corev1.ResourceList), make(corev1.ResourceList)
+	for name, keys := range queueProxyAnnotations {
+		for i, list := range []corev1.ResourceList{requests, limits} {
+			if quantity, err := resource.ParseQuantity(keys[i].Value(template.Annotations)); err == nil {
+				list[name] = quantity
+			}
+		}
+	}
+	copyMissing(requests, l.QueueProxy.Requests)
+	copyMissing(limits, l.QueueProxy.Limits)
+	l.QueueProxy = corev1.ResourceRequirements{Requests: requests, Limits: limits}
+	return l
+}
+
+// queueProxyAnnotations has the annotations for the request and for the limit of each resource.
+var queueProxyAnnotations = map[corev1.ResourceName][2]kmap.KeyPriority{
+	corev1.ResourceCPU: {serving.QueueSidecarCPUResourceRequestAnnotation, serving.QueueSidecarCPUResourceLimitAnnotation},
+	corev1.ResourceMemory: {
+		serving.QueueSidecarMemoryResourceRequestAnnotation, serving.QueueSidecarMemoryResourceLimitAnnotation,
+	},
+	corev1.ResourceEphemeralStorage: {
+		serving.QueueSidecarEphemeralStorageResourceRequestAnnotation,
+		serving.QueueSidecarEphemeralStorageResourceLimitAnnotation,
+	},
 }
 
 func (l NamespaceLimits) limitRangeItems(limitType corev1.LimitType) []corev1.LimitRangeItem {
@@ -107,7 +138,7 @@ func (l NamespaceLimits) restrictsMemoryLimit(
 	const memory = corev1.ResourceMemory
 
 	for _, quota := range l.Quotas {
-		// Unlike appliesToModelPods, assume that a quota applies unless its scope is Terminating. A needlessly small
+		// Unlike matchScopes, assume that a quota applies unless its scope is Terminating. A needlessly small
 		// memory limit does less harm than a pod that the quota rejects.
 		_, countsLimits := quota.Spec.Hard[corev1.ResourceLimitsMemory]
 		if countsLimits && !slices.Contains(quota.Spec.Scopes, corev1.ResourceQuotaScopeTerminating) {
@@ -164,8 +195,10 @@ func maxQuantity(a, b resource.Quantity) resource.Quantity {
 }
 
 // checkCapacity returns an error if the namespace admits the pods of userTemplate but would reject the pods of
-// injectedTemplate. The error goes into a status, so it omits usage figures, which change with every pod.
-func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template) error {
+// injectedTemplate. The error goes into a status, so it omits usage figures, which change with every pod. It checks
+// the quotas for which matchScopes returns scope.
+func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template, scope scopeMatch) error {
+	l = l.forTemplate(userTemplate)
 	check := capacityCheck{
 		withoutAgent: l.podUsage(userTemplate.Spec.Containers),
 		withAgent:    l.podUsage(injectedTemplate.Spec.Containers),
@@ -181,7 +214,10 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 	replicas := minReplicas(userTemplate)
 	agentResources := l.withDefaults(findAgentContainer(injectedTemplate).Resources)
 	_, agentHasCPULimit := agentResources.Limits[corev1.ResourceCPU]
-	for _, quota := range filter(l.Quotas, appliesToModelPods) {
+	for _, quota := range l.Quotas {
+		if matchScopes(quota, &userTemplate.Spec.PodSpec) != scope {
+			continue
+		}
 		constraint := "ResourceQuota " + quota.Name
 		for name, hardLimit := range quota.Spec.Hard {
 			if name == corev1.ResourceLimitsCPU && !agentHasCPULimit {
@@ -253,14 +289,8 @@ func minReplicas(template *Template) int64 {
 // podUsage returns the total requests and limits of a pod's containers, keyed by ResourceQuota resource name. It
 // includes the queue-proxy container that Knative Serving adds.
 func (l NamespaceLimits) podUsage(containers []corev1.Container) corev1.ResourceList {
-	queueProxy := corev1.Container{
-		Resources: corev1.ResourceRequirements{
-			Requests: corev1.ResourceList{corev1.ResourceCPU: deployment.QueueSidecarCPURequestDefault},
-		},
-	}
-
 	usage := make(corev1.ResourceList)
-	for _, container := range append(slices.Clone(containers), queueProxy) {
+	for _, container := range append(slices.Clone(containers), corev1.Container{Resources: l.QueueProxy}) {
 		resources := l.withDefaults(container.Resources)
 		addUsage(usage, requestsPrefix, resources.Requests)
 		addUsage(usage, limitsPrefix, resources.Limits)
@@ -274,18 +304,4 @@ func addUsage(usage corev1.ResourceList, prefix corev1.ResourceName, list corev1
 		total.Add(quantity)
 		usage[prefix+name] = total
 	}
-}
-
-// appliesToModelPods reports whether a quota's scopes match model pods, which have no deadline and are not BestEffort.
-// Quotas with any other scope or with a scope selector are ignored.
-func appliesToModelPods(quota *corev1.ResourceQuota) bool {
-	if quota.Spec.ScopeSelector != nil {
-		return false
-	}
-	for _, scope := range quota.Spec.Scopes {
-		if scope != corev1.ResourceQuotaScopeNotTerminating && scope != corev1.ResourceQuotaScopeNotBestEffort {
-			return false
-		}
-	}
-	return true
 }

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -283,6 +285,61 @@ spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}]}`)
 
 		if got := sidecar.HasAgent(cluster.admit(nil, service, &loggedService)); got != wantAgent {
 			t.Errorf("HasAgent with min-scale %s: got %t, want %t", minScale, got, wantAgent)
+		}
+	}
+}
+
+// The model requests 1 CPU, and the agent 25m. Each quota has room for one more pod of 1025m or of 1200m, but no more.
+func TestCapacityCheckFollowsQueueProxyAndScopes(t *testing.T) {
+	const (
+		exceeds, unknown = "would exceed", "could not judge"
+		high             = "priorityClassName: high"
+	)
+	priority := func(operator string) string {
+		return "cpu: 1030m}, scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: " + operator + "}]"
+	}
+	for name, test := range map[string]struct {
+		quota, annotation, pod string
+		hasDefaults            bool
+		wantError, wantWarning string
+	}{
+		"default request":   {quota: "cpu: 1210m"},
+		"annotation":        {quota: "cpu: 1210m", annotation: "cpu-resource-request: 200m", wantError: exceeds},
+		"percentage":        {quota: "cpu: 1210m", annotation: "resource-percentage: '20'", wantWarning: unknown},
+		"no memory":         {quota: "memory: 410Mi"},
+		"resource defaults": {quota: "memory: 410Mi", hasDefaults: true, wantError: exceeds},
+		"its class":         {quota: priority("In, values: [high]"), pod: high, wantError: exceeds},
+		"another class":     {quota: priority("In, values: [low]"), pod: high},
+		"not another class": {quota: priority("NotIn, values: [low]"), pod: high, wantError: exceeds},
+		"not its class":     {quota: priority("NotIn, values: [high]"), pod: high},
+		"any class":         {quota: priority("Exists"), pod: high, wantError: exceeds},
+		"no class":          {quota: priority("DoesNotExist"), pod: high},
+		"a default class":   {quota: priority("In, values: [high]"), wantWarning: unknown},
+		"room in any class": {quota: strings.Replace(priority("Exists"), "1030m", "9", 1)},
+		"only jobs":         {quota: strings.Replace(priority("Exists"), "PriorityClass", "Terminating", 1)},
+		"all but jobs":      {quota: strings.Replace(priority("Exists"), "PriorityClass", "NotTerminating", 1), wantError: exceeds},
+	} {
+		features := map[string]string{"kubernetes.podspec-priorityclassname": "enabled"}
+		if test.hasDefaults {
+			features["queueproxy.resource-defaults"] = "enabled"
+		}
+		if test.annotation != "" {
+			test.annotation = "queue.sidecar.serving.knative.dev/" + test.annotation
+		}
+		cluster := newTestCluster(t, "agent", features)
+		service := cluster.newService(t, "{metadata: {annotations: {"+test.annotation+"}}, "+
+			"spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}], "+test.pod+"}}")
+		loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+		loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](
+			"{hasRunningPods: true, quotas: [{spec: {hard: {" + test.quota + "}}}]}")
+
+		err := cluster.checkInjectable(service, loggedService)
+		if (err == nil) != (test.wantError == "") || !strings.Contains(fmt.Sprint(err), test.wantError) {
+			t.Errorf("%s: got the error %v, want %q", name, err, test.wantError)
+		}
+		warning := sidecar.CapacityWarning(&service.Spec.Template, cluster.desiredAgent(loggedService))
+		if (warning == "") != (test.wantWarning == "") || !strings.Contains(warning, test.wantWarning) {
+			t.Errorf("%s: got the warning %q, want %q", name, warning, test.wantWarning)
 		}
 	}
 }

@@ -40,6 +40,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 		settings = &agentconfig.Settings{Off: true}
 	}
 
+	s.Limits.QueueProxy = knativeconfig.QueueProxyResources(ctx)
 	features := servingconfig.FromContextOrDefaults(ctx).Features
 	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
 	root := settingsroot.FromContext(ctx)
@@ -93,11 +94,7 @@ func (s LoggedService) HasSinkRefWithoutNamespace(loggerConfig *config.Logger) b
 
 // configuredDestinations is like Destinations, but does not default the namespace of refs.
 func (s LoggedService) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
-	sink = s.Logger.Destination(loggerConfig).DeepCopy()
-	if s.Logger.Delivery != nil {
-		deadLetterSink = s.Logger.Delivery.DeadLetterSink.DeepCopy()
-	}
-	return sink, deadLetterSink
+	return s.Logger.Destination(loggerConfig).DeepCopy(), s.Logger.DeadLetterSink().DeepCopy()
 }
 
 func isRefWithoutNamespace(destination *duckv1.Destination) bool {

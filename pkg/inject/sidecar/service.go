@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"knative.dev/pkg/apis"
-	"knative.dev/pkg/network"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
@@ -40,22 +38,4 @@ func RoutesToLatest(service *servingv1.Service) bool {
 	return slices.ContainsFunc(service.Spec.Traffic, func(target servingv1.TrafficTarget) bool {
 		return target.RevisionName == "" && (target.Percent == nil || *target.Percent > 0)
 	})
-}
-
-// URLTargetsService reports whether sinkURL points to the named Knative Service, by its cluster-local hostname or by
-// the hostname of externalURL. externalURL may be nil.
-func URLTargetsService(sinkURL *apis.URL, name, namespace string, externalURL *apis.URL) bool {
-	sinkHost := canonicalHostname(sinkURL)
-	serviceHost := network.GetServiceHostname(name, namespace)
-
-	// Within the namespace, the DNS search path also resolves short forms such as "name" and "name.namespace".
-	if sinkHost == serviceHost || strings.HasPrefix(serviceHost, sinkHost+".") {
-		return true
-	}
-	return externalURL != nil && sinkHost == canonicalHostname(externalURL)
-}
-
-// canonicalHostname returns the hostname of a URL in lowercase and without a trailing dot.
-func canonicalHostname(url *apis.URL) string {
-	return strings.ToLower(strings.TrimSuffix(url.URL().Hostname(), "."))
 }

@@ -12,6 +12,7 @@ import (
 	pkgreconciler "knative.dev/pkg/reconciler"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -29,7 +30,7 @@ func TestURLTargetsService(t *testing.T) {
 		"ir":                             false,
 	}
 	for host, want := range tests {
-		if got := sidecar.URLTargetsService(apis.HTTP(host), "iris", "team-a", externalURL); got != want {
+		if got := selection.URLTargetsService(apis.HTTP(host), "iris", "team-a", externalURL); got != want {
 			t.Errorf("URLTargetsService(%q): got %t, want %t", host, got, want)
 		}
 	}

@@ -14,18 +14,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/validation"
 	"knative.dev/pkg/apis"
+	"knative.dev/serving/pkg/apis/serving"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
-
-// kserveAgentAnnotations are the annotations that make KServe inject its own agent, which uses the same port as ours.
-var kserveAgentAnnotations = []string{
-	"internal.serving.kserve.io/logger",
-	"internal.serving.kserve.io/batcher",
-	"internal.serving.kserve.io/agent",
-}
 
 // maxAnnotationBytes limits the total size of a template's annotations. It is 16 KiB below the Kubernetes limit,
 // because Knative Serving and other webhooks add annotations to Revisions and pods.
@@ -66,7 +61,22 @@ func CheckInjectable(ctx context.Context, userTemplate *Template, agent *Agent) 
 	if err := ValidateInjected(ctx, template); err != nil {
 		return err
 	}
-	return agent.Limits.checkCapacity(userTemplate, template)
+	return agent.Limits.checkCapacity(userTemplate, template, scopeMatches)
+}
+
+// CapacityWarning says what CheckInjectable could not judge about the quotas, or returns "". The agent is injected anyway.
+func CapacityWarning(userTemplate *Template, agent *Agent) string {
+	const prefix = "Sidenote could not judge whether the sidecar fits the namespace's quotas, "
+	if len(agent.Limits.Quotas) == 0 || agent.FitsQueueProxy() {
+		return ""
+	}
+	if key, _, found := serving.QueueSidecarResourcePercentageAnnotation.Get(userTemplate.Annotations); found {
+		return prefix + "because of the deprecated annotation " + key + ": set queue-proxy's requests and limits instead"
+	}
+	if err := agent.Limits.checkCapacity(userTemplate, Inject(userTemplate, agent), scopeUnknown); err != nil {
+		return prefix + "because the template does not show whether their scopes select its pods. If they do, " + err.Error()
+	}
+	return ""
 }
 
 // ValidateInjected returns an error if Knative Serving, with the configuration in ctx, would reject a template that
@@ -108,12 +118,10 @@ func checkAnnotationSize(template *Template) error {
 }
 
 func checkKServeAgentConflict(userTemplate *Template) error {
-	for _, key := range kserveAgentAnnotations {
-		if _, found := userTemplate.Annotations[key]; found {
-			return fixable.Errorf("KServe injects its own agent, which uses the same port (annotation %s)", key).
-				WithRemedy("remove logger, batcher and multi-model serving (a model without storage) " +
-					"from the KServe InferenceService")
-		}
+	if key := selection.FindKServeAgent(userTemplate); key != "" {
+		return fixable.Errorf("KServe injects its own agent, which uses the same port (annotation %s)", key).
+			WithRemedy("remove logger, batcher and multi-model serving (a model without storage) " +
+				"from the KServe InferenceService")
 	}
 	return nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -49,5 +48,5 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 }
 
 func targetsService(sinkURL *apis.URL, service *servingv1.Service) bool {
-	return sidecar.URLTargetsService(sinkURL, service.Name, service.Namespace, service.Status.URL)
+	return selection.URLTargetsService(sinkURL, service.Name, service.Namespace, service.Status.URL)
 }

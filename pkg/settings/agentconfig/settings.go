@@ -50,11 +50,11 @@ type Settings struct {
 	// SinkRefused means that Off is set because the sink is forbidden or would form a loop. After its final report, the
 	// agent then sends no more reports to its previous sink, which may be the refused one.
 	SinkRefused bool
-	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
-	Mode Mode
 	// Paths selects the requests to log. By default, all are logged except health checks, probes, and the routes
 	// that payload.Routes lists.
 	Paths PathFilter
+	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
+	Mode Mode
 	// ProbePath is the path of the readiness probe, copied from Config. Dynamic settings cannot change it.
 	ProbePath string
 	// Payload selects whether events include bodies. Defaults to PayloadAll.

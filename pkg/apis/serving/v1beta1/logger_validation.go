@@ -65,6 +65,14 @@ func (s *LoggerSpec) Destination(loggerConfig *config.Logger) *duckv1.Destinatio
 	return cmp.Or(s.Sink, &loggerConfig.DefaultSink)
 }
 
+// DeadLetterSink returns the logger's dead letter sink, or nil. The result must not be modified.
+func (s *LoggerSpec) DeadLetterSink() *duckv1.Destination {
+	if s.Delivery == nil {
+		return nil
+	}
+	return s.Delivery.DeadLetterSink
+}
+
 // ToSpec returns the fields that package loggerspec reads, in its types.
 func (s *LoggerSpec) ToSpec() loggerspec.Spec {
 	spec := loggerspec.Spec{

@@ -6,48 +6,36 @@ SPDX-License-Identifier: Apache-2.0
 package selection
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
-	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
-	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// Change says how the settings of a Knative Service's sidecars differ after a change of bindings. Services share its
-// slices, so they must not be modified.
-type Change struct {
-	// Starts and Ends describe logging, a sink, restrictions and usageEvents. If logging ends, Ends has nothing else.
-	Starts []string `json:"starts,omitempty"`
-	Ends   []string `json:"ends,omitempty"`
-	// Changes names those of paths, mode and sampling that differ.
-	Changes []string `json:"changes,omitempty"`
-
-	// Before and After are the bindings whose loggers apply, or nil.
-	Before, After *Binding `json:"-"`
-	// EndsSink is true if Ends has the sink.
-	EndsSink bool `json:"-"`
-	// Ignored describes what of a team's bindings newly yields to After, as in "redact in LoggerBinding payloads".
-	Ignored []string `json:"-"`
-}
-
-// Comparison finds what storing some bindings would change. It compares each distinct set of bindings once.
+// Comparison finds what storing some bindings would change. It compares each distinct set of bindings once, and then
+// only the attributes of each service.
 type Comparison struct {
 	config *config.Config
 	// proposed has the bindings by their namespace, which is empty for a ClusterLoggerBinding.
 	proposed map[string][]Binding
 	// after has each namespace with the proposed bindings.
-	after   map[string]Namespace
-	changes map[string]Change
+	after    map[string]Namespace
+	compared map[string]*compared
+}
+
+// compared is the result for one set of bindings, apart from attributes.
+type compared struct {
+	before, after resolved
+	change        Change
+	// readsModel is false if the annotations and labels of a service give both sides the same attributes.
+	readsModel bool
 }
 
 // NewComparison returns the Comparison for bindings that are new, or that replace those with their names.
@@ -56,12 +44,15 @@ func NewComparison(cfg *config.Config, proposed ...Binding) *Comparison {
 	for _, b := range proposed {
 		byNamespace[b.Namespace] = append(byNamespace[b.Namespace], b)
 	}
-	return &Comparison{config: cfg, proposed: byNamespace, after: map[string]Namespace{}, changes: map[string]Change{}}
+	return &Comparison{config: cfg, proposed: byNamespace, after: map[string]Namespace{}, compared: map[string]*compared{}}
 }
 
 // Compare returns the Change of a Knative Service, or of each component with a logger of one of Sidenote's
 // InferenceServices. The keys are the names of the Knative Services. before is the model's namespace as it is.
-func (c *Comparison) Compare(before Namespace, model metav1.Object) map[string]Change {
+//
+// template is that of a Knative Service, or nil if it is unknown. KServe keeps a model's annotations there, so its models
+// are then taken to have every annotation that a logger lists by its key.
+func (c *Comparison) Compare(before Namespace, model, template metav1.Object) map[string]Change {
 	namespace := model.GetNamespace()
 	after, isKnown := c.after[namespace]
 	if !isKnown && before.object != nil {
@@ -73,14 +64,28 @@ func (c *Comparison) Compare(before Namespace, model metav1.Object) map[string]C
 
 	isvc, hasComponents := model.(*v1beta1.InferenceService)
 	if !hasComponents {
-		change := c.compareOnce(namespace, nil, before.selected(model), after.selected(model), after.Combine)
-		return map[string]Change{model.GetName(): change}
+		lacksValues := template == nil && isKServeModel(model)
+		if template == nil {
+			template = model
+		}
+		result := c.compareOnce(namespace, model.GetName(), nil, before.selected(model), after.selected(model),
+			func(selected []Binding) resolved {
+				d := after.Combine(selected)
+				return c.resolve(after.ServiceModel(model, template, d), d)
+			})
+		_, _, source := DescribeModel(model, template)
+		return map[string]Change{model.GetName(): c.addAttributes(result, after.addMetadata(source), lacksValues)}
 	}
 	changes := make(map[string]Change)
 	for _, component := range isvc.Spec.Components() {
 		if logger := isvc.Spec.Component(component).Logger; logger != nil {
-			changes[isvc.ServiceName(component)] = c.compareOnce(namespace, logger,
-				before.selectedForComponent(isvc, component), after.selectedForComponent(isvc, component), combineForComponent)
+			result := c.compareOnce(namespace, isvc.ServiceName(component), logger,
+				before.selectedForComponent(isvc, component), after.selectedForComponent(isvc, component),
+				func(selected []Binding) resolved {
+					d := combineForComponent(selected)
+					return c.resolve(after.ComponentModel(isvc, component, d), d)
+				})
+			changes[isvc.ServiceName(component)] = c.addAttributes(result, after.addMetadata(isvc.MetadataObject()), false)
 		}
 	}
 	return changes
@@ -88,125 +93,88 @@ func (c *Comparison) Compare(before Namespace, model metav1.Object) map[string]C
 
 // compareOnce compares the bindings that select a service. own is the logger of an InferenceService, or nil.
 func (c *Comparison) compareOnce(
-	namespace string, own *v1beta1.LoggerSpec, before, after []Binding, combine func([]Binding) Decision,
-) Change {
+	namespace, name string, own *v1beta1.LoggerSpec, before, after []Binding, resolve func([]Binding) resolved,
+) *compared {
 	if slices.EqualFunc(before, after, func(a, b Binding) bool { return a.Spec == b.Spec }) {
-		return Change{}
+		return new(compared)
 	}
 	key, _ := json.Marshal(own) // API types always marshal.
+	key = fmt.Appendln(key, own != nil && isService(own.Destination(c.config.Logger), name, namespace))
 	for side, bindings := range [][]Binding{byRank(before), byRank(after)} {
 		for _, b := range bindings {
-			// The namespace matters only to a sink that names it.
-			ref := b.Logger().Destination(c.config.Logger).Ref
-			key = fmt.Appendln(key, side, b.Namespace, b.Name, ref != nil && ref.Namespace == namespace)
+			// The service and its namespace matter only to a sink that names them.
+			sink, deadLetterSink := b.Logger().Destination(c.config.Logger), b.Logger().DeadLetterSink()
+			key = fmt.Appendln(key, side, b.Namespace, b.Name, isService(sink, name, namespace),
+				namesNamespace(sink, namespace), namesNamespace(deadLetterSink, namespace))
 		}
 	}
-	change, isKnown := c.changes[string(key)]
-	if !isKnown {
-		change = compare(c.resolve(namespace, own, combine(before)), c.resolve(namespace, own, combine(after)))
-		c.changes[string(key)] = change
+	result := c.compared[string(key)]
+	if result == nil {
+		result = &compared{before: resolve(before), after: resolve(after)}
+		result.change = compare(result.before, result.after)
+		result.readsModel = !reflect.DeepEqual(result.before.attributeInputs(), result.after.attributeInputs())
+		c.compared[string(key)] = result
 	}
-	return change
+	return result
 }
 
-// resolved is what the sidecars of a service are told.
-type resolved struct {
-	winner *Binding
-	// settings are nil if the service is not logged.
-	settings     *agentconfig.Settings
-	sink         Sink
-	restrictions Restrictions
-	ignored      []string
-}
-
-func (c *Comparison) resolve(namespace string, logger *v1beta1.LoggerSpec, d Decision) resolved {
-	var address *duckv1.Addressable
-	if winner := d.Winner; winner != nil {
-		logger = winner.Logger()
-		if winner.Status.ObservedGeneration == winner.Generation {
-			address = winner.Status.Sink
-		}
-	}
-	if logger == nil {
+// resolve returns what the sidecars are told, as if the model had no annotations and labels.
+func (c *Comparison) resolve(m Model, d Decision) resolved {
+	if m.Logger == nil || isService(m.Logger.Destination(c.config.Logger), m.Service, m.Namespace) {
 		return resolved{}
 	}
-
-	r := resolved{winner: d.Winner, sink: NewSink(logger.Destination(c.config.Logger), namespace, address)}
+	r := resolved{winner: d.Winner, sink: NewSink(m.Logger.Destination(c.config.Logger), m.Namespace, m.Sink)}
+	if destination := m.Logger.DeadLetterSink(); destination != nil {
+		r.deadLetterSink = NewSink(destination, m.Namespace, m.DeadLetterSink)
+	}
 	r.restrictions = slices.Concat(d.Restrictions, NewRestrictions("config-logger", c.config.Logger.Restrictions()))
 	r.ignored = append(d.Overruled.NotMetBy(r.restrictions).Strings(), d.IgnoredAttributes()...)
-	union := r.restrictions.Union().Union(logger.Restrictions())
-	r.settings, _ = logger.Resolve("", metadata.Object{}, c.config, d.Restrictions.Union(), d.Amendments)
+	union := r.restrictions.Union().Union(m.Logger.Restrictions())
+
+	// A proposed binding has no status yet, so the stored one's must make no difference.
+	m.MetadataSource, m.Sink, m.DeadLetterSink, m.SinkRefused = metadata.Object{}, nil, nil, false
+	r.settings, _ = m.Settings(c.config)
 	switch {
 	case r.settings == nil && union.IsZero():
 		// The logger is invalid, and its sidecars keep their last settings. Under a restriction, they stop logging.
-		r.settings = &agentconfig.Settings{Mode: logger.Mode, Paths: logger.Paths, UsageEvents: logger.UsageEvents}
+		r.settings = &agentconfig.Settings{Mode: m.Logger.Mode, Paths: m.Logger.Paths, UsageEvents: m.Logger.UsageEvents}
 	case r.settings != nil && r.settings.Payload == agentconfig.PayloadNone && !union.OmitsBodies:
 		ban := agentconfig.Restrictions{OmitsBodies: true}
 		r.restrictions = append(r.restrictions, NewRestrictions("place of rules that are too large", ban)...)
 	}
+
+	r.unrestricted = m
+	r.unrestricted.Logger, r.unrestricted.Restrictions = new(*m.Logger), nil
+	r.unrestricted.Logger.EventSpec = m.Logger.WithoutRestrictions()
 	return r
 }
 
-func compare(before, after resolved) Change {
-	change := Change{
-		Starts: after.beyond(before), Ends: before.beyond(after), Before: before.winner, After: after.winner,
-		Ignored: slices.DeleteFunc(after.ignored, func(part string) bool { return slices.Contains(before.ignored, part) }),
-	}
-	a, b := before.settings, after.settings
-	if a == nil || b == nil {
-		if a != nil {
-			change.Ends = change.Ends[:1]
-		}
-		return change
-	}
-	change.EndsSink = !before.sink.Is(after.sink)
-	if !sets.New(a.Paths...).Equal(sets.New(b.Paths...)) {
-		change.Changes = append(change.Changes, "paths")
-	}
-	if cmp.Or(a.Mode, agentconfig.ModeAll) != cmp.Or(b.Mode, agentconfig.ModeAll) {
-		change.Changes = append(change.Changes, "mode")
-	}
-	if a.Sampling != b.Sampling {
-		change.Changes = append(change.Changes, "sampling")
-	}
-	return change
-}
-
-// beyond describes what r has and other lacks.
-func (r resolved) beyond(other resolved) (parts []string) {
+// attributeInputs returns what decides which annotations and labels become attributes, and whether they fit.
+func (r resolved) attributeInputs() []any {
 	if r.settings == nil {
 		return nil
 	}
-	if other.settings == nil {
-		parts, other = []string{"logging"}, resolved{settings: new(agentconfig.Settings)}
-	}
-	if !r.sink.Is(other.sink) {
-		parts = append(parts, "the sink "+r.sink.description)
-	}
-	// Rules that are too large are not in the settings, but their ban covers them.
-	held := other.settings.Restrictions()
-	for _, restriction := range r.restrictions {
-		if !held.Covers(restriction.Value) {
-			parts = append(parts, restriction.String()+listMissing(restriction.Value.Redact, other.settings.Redact.Merged()))
-		}
-	}
-	if r.settings.UsageEvents && !other.settings.UsageEvents {
-		parts = append(parts, "usageEvents")
-	}
-	return parts
+	m := r.unrestricted
+	return []any{m.Logger.MetadataAnnotations, m.Logger.Metadata, m.Amendments, r.settings.Profile, r.settings.Attributes}
 }
 
-// listMissing names the rules of sources that held lacks, as in " (salary, userid)". It returns "" if there are none.
-func listMissing(sources agentconfig.RedactSources, held agentconfig.Redact) string {
-	const maxNames = 5
-	missing := sets.New[string]()
-	for _, rules := range sources {
-		missing.Insert(rules.Names()...).Insert(rules.Pseudonyms...)
+// addAttributes completes the Change of one service. With lacksValues, source may not have all of its annotations.
+func (c *Comparison) addAttributes(result *compared, source metadata.Object, lacksValues bool) Change {
+	if result.before.settings == nil || result.after.settings == nil {
+		return result.change
 	}
-	if missing.Delete(held.Names()...).Delete(held.Pseudonyms...).Len() == 0 {
-		return ""
+	// Rules for redaction are costly to resolve, and decide no attribute.
+	unrestricted := config.Config{Agent: c.config.Agent, Logger: new(*c.config.Logger)}
+	unrestricted.Logger.Redact = agentconfig.Redact{}
+	attributes := func(r resolved) map[string]any {
+		settings := r.settings
+		if result.readsModel {
+			r.unrestricted.MetadataSource = source
+			if own, _ := r.unrestricted.Settings(&unrestricted); own != nil {
+				own.Payload, settings = settings.Payload, own
+			}
+		}
+		return sentAttributes(settings, lacksValues)
 	}
-	// The API server drops a warning that has a control character, such as the line feed of a YAML block.
-	names := strconv.Quote(strutil.JoinFirst(sets.List(missing), maxNames))
-	return " (" + names[1:len(names)-1] + ")"
+	return result.change.withAttributes(attributes(result.before), attributes(result.after))
 }

@@ -21,9 +21,8 @@ const KServeLabelKey = "serving.kserve.io/inferenceservice"
 // DescribeModel returns the name of the model that a Knative Service serves, its component unless that is the predictor,
 // and the annotations and labels from which its attributes come.
 func DescribeModel(service, template metav1.Object) (name, component string, source metadata.Object) {
-	// The service of an InferenceGraph lacks the label, and has the name of the graph.
 	name = service.GetLabels()[KServeLabelKey]
-	if name == "" && !IsOwnedByKServe(service) {
+	if !isKServeModel(service) {
 		return service.GetName(), "", metadata.Object{Annotations: service.GetAnnotations(), Labels: service.GetLabels()}
 	}
 	if label := service.GetLabels()["component"]; label == "transformer" || label == "explainer" {
@@ -33,6 +32,23 @@ func DescribeModel(service, template metav1.Object) (name, component string, sou
 	// KServe's dry-run requests, which it uses to detect changes, lack the Service's own annotations.
 	source = metadata.Object{Annotations: template.GetAnnotations(), Labels: template.GetLabels()}
 	return cmp.Or(name, service.GetName()), component, source
+}
+
+func isKServeModel(service metav1.Object) bool {
+	// The service of an InferenceGraph lacks the label, and has the name of the graph.
+	return service.GetLabels()[KServeLabelKey] != "" || IsOwnedByKServe(service)
+}
+
+// FindKServeAgent returns the annotation of a template that makes KServe inject its own agent, or "". That agent uses the
+// same port as the container of ours.
+func FindKServeAgent(template metav1.Object) string {
+	for _, feature := range []string{"logger", "batcher", "agent"} {
+		key := "internal.serving.kserve.io/" + feature
+		if _, found := template.GetAnnotations()[key]; found {
+			return key
+		}
+	}
+	return ""
 }
 
 // IsOwnedByKServe reports whether a Knative Service belongs to an InferenceService or an InferenceGraph of KServe.
