@@ -6,26 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package triggerfilter
 
 import (
-	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
-	sql "github.com/cloudevents/sdk-go/sql/v2"
-	cesql "github.com/cloudevents/sdk-go/sql/v2/parser"
-	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/sidenote-dev/sidenote/pkg/internal/cesql"
 )
 
 // The SDK's syntax tree is opaque. To decide a match without a value for every attribute, this file splits the text of
 // an expression at the logical operators, and has the SDK evaluate each operand that has no varying attribute. So
 // statuscode >= 500 AND team = 'ads' is Never for another team, whatever the status code.
-
-var (
-	tokenPattern = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\S`)
-	wordPattern  = regexp.MustCompile(`^\w*[a-zA-Z]\w*$`)
-
-	keywords = []string{"and", "or", "xor", "not", "like", "exists", "in", "true", "false"}
-)
 
 // maxExplainedDepth bounds the work for one expression. What is nested deeper is explained as a whole.
 const maxExplainedDepth = 64
@@ -97,7 +86,7 @@ func newAnalyzer(source string, depth int) analyzer {
 func topLevelTokens(source string) [][]int {
 	var tokens [][]int
 	depth := 0
-	for _, token := range tokenPattern.FindAllStringIndex(source, -1) {
+	for _, token := range cesql.Tokens(source) {
 		if source[token[0]] == ')' {
 			depth--
 		}
@@ -135,51 +124,17 @@ func combine(operator string, left, right analysis) analysis {
 
 // newOperandAnalyzer treats an expression as a whole: it can have any outcome if one of its attributes varies.
 func newOperandAnalyzer(source string) analyzer {
-	names := attributeNames(source)
+	names := cesql.Attributes(source)
 	// Append AND TRUE to cast the operand to a boolean, as the operator around it would have done.
-	expression, err := parseCESQL("(" + source + ") AND TRUE")
+	expression, err := cesql.Parse("(" + source + ") AND TRUE")
 	return func(events Events) analysis {
 		if err != nil || slices.ContainsFunc(names, events.varies) {
 			return analysis{anyOutcome, names}
 		}
-		return analysis{evaluate(expression, events.sample()), names}
-	}
-}
-
-// parseCESQL parses an expression. It returns an error where cesql.Parse panics on invalid input.
-func parseCESQL(source string) (expression sql.Expression, err error) {
-	defer func() {
-		if recover() != nil {
-			err = errors.New("syntax error")
+		value, err := expression.Evaluate(events.sample())
+		if err != nil {
+			return analysis{outcomes{canFail: true}, names}
 		}
-	}()
-	return cesql.Parse(source)
-}
-
-// attributeNames returns the attributes that an expression refers to.
-func attributeNames(source string) []string {
-	var names []string
-	tokens := tokenPattern.FindAllString(source, -1)
-	for i, token := range tokens {
-		name := strings.ToLower(token)
-		isFunction := i+1 < len(tokens) && tokens[i+1] == "("
-		if wordPattern.MatchString(name) && !isFunction && !slices.Contains(keywords, name) {
-			names = append(names, name)
-		}
+		return analysis{outcomes{canBeTrue: value == true, canBeFalse: value == false}, names}
 	}
-	return names
-}
-
-func evaluate(expression sql.Expression, event cloudevents.Event) (result outcomes) {
-	defer func() {
-		if recover() != nil {
-			result = outcomes{canFail: true}
-		}
-	}()
-
-	value, err := expression.Evaluate(event)
-	if err != nil {
-		return outcomes{canFail: true}
-	}
-	return outcomes{canBeTrue: value == true, canBeFalse: value == false}
 }

@@ -22,12 +22,12 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/cesql"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 var (
 	attributeNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]*$`)
-	decimalPattern       = regexp.MustCompile(`[\s<>=(-]\d+\.\d`)
 
 	errInvalidDialect = errors.New("a filter must have exactly one of exact, prefix, suffix, all, any, not and cesql")
 )
@@ -255,24 +255,16 @@ func compileEach(filters []json.RawMessage) ([]*node, error) {
 
 // compileCESQL compiles a JSON string that contains a CloudEvents SQL expression.
 func compileCESQL(raw json.RawMessage) (*node, error) {
-	errInvalidExpression := fmt.Errorf("invalid expression %s: must be CloudEvents SQL, such as team = 'risk'", raw)
-
 	var source string
-	if err := json.Unmarshal(raw, &source); err != nil {
-		return nil, errInvalidExpression
-	}
-	expression, err := parseCESQL(source)
-	if err != nil && decimalPattern.MatchString(source) {
-		return nil, fmt.Errorf("invalid expression %s: CloudEvents SQL compares only integers of 32 bits: "+
-			"give the attribute a scale in the logger's metadata, such as scale: 1000, and write 800 for 0.8", raw)
-	}
+	_ = json.Unmarshal(raw, &source) // Any other type leaves an empty expression, which is invalid.
+	expression, err := cesql.Parse(source)
 	if err != nil {
-		return nil, errInvalidExpression
+		return nil, fmt.Errorf("invalid expression %s: %w", raw, err)
 	}
 	getAnalyzer := sync.OnceValue(func() analyzer { return newAnalyzer(source, 0) })
 	return &node{
 		matches: func(event cloudevents.Event) bool {
-			result, err := expression.Evaluate(event)
+			result, err := expression.Tree().Evaluate(event)
 			// A non-boolean result panics, as it does in Eventing. Matches recovers from that.
 			return err == nil && result.(bool)
 		},
