@@ -124,16 +124,27 @@ func TestColumnIsRenamedWithoutAWrite(t *testing.T) {
 		return tx.UpdateSchema(true, false).RenameColumn([]string{"agent_instance"}, "agent").Commit()
 	})
 
-	must(t, w.newBucket().RenameColumns(t.Context()))
+	must(t, w.newBucket().UpgradeColumns(t.Context()))
 	renamed := w.load(riskTable)
 	if got, want := fieldIDs(t, renamed.Schema()), fieldIDs(t, blockSchema(t)); !maps.Equal(got, want) {
 		t.Errorf("got field IDs %v, want %v", got, want)
 	}
 	w.wantRequests("risk", "one")
 
-	must(t, w.newBucket().RenameColumns(t.Context()))
+	must(t, w.newBucket().UpgradeColumns(t.Context()))
 	if w.load(riskTable).MetadataLocation() != renamed.MetadataLocation() {
 		t.Error("got a commit to a table that has the current names, want none")
+	}
+}
+
+// Trino fails a query that names a column which one of its tables lacks.
+func TestColumnIsAddedWithoutAWrite(t *testing.T) {
+	w := newWarehouse(t)
+	w.createManagedTable(timeField)
+
+	must(t, w.newBucket().UpgradeColumns(t.Context()))
+	if got, want := fieldIDs(t, w.load(riskTable).Schema()), fieldIDs(t, blockSchema(t)); !maps.Equal(got, want) {
+		t.Errorf("got field IDs %v, want %v", got, want)
 	}
 }
 

@@ -375,7 +375,7 @@ type renameRecorder struct {
 	onRename func()
 }
 
-func (r *renameRecorder) RenameColumns(context.Context) error {
+func (r *renameRecorder) UpgradeColumns(context.Context) error {
 	r.onRename()
 	return nil
 }
@@ -387,7 +387,7 @@ func TestIdleTableRenamesTheColumnsOfItsCatalog(t *testing.T) {
 	catalog.Storage = objstore.NewDirectory(t.TempDir(), fsync.None{})
 	openTable(t, Options{Dir: t.TempDir(), Bucket: catalog}).Run(ctx)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		t.Error("got no call of RenameColumns, want one")
+		t.Error("got no call of UpgradeColumns, want one")
 	}
 }
 

@@ -183,23 +183,23 @@ func (t *plainTable) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { t.flusher.run(ctx) })
 	loops.Go(func() { t.joinTimer.run(ctx) })
-	loops.Go(func() { t.renameColumns(ctx) })
+	loops.Go(func() { t.upgradeColumns(ctx) })
 	interval := min(maxCompactionInterval, t.options.FlushInterval)
 	repeat(ctx, t.options.Logger, interval, "failed to merge files", t.compactor.compactDue)
 	loops.Wait()
 }
 
-// renameColumns tries until the tables of a catalog have today's column names. A write renames them too, but the table
-// of an idle team may never get one, and a query engine must find the same names in all tables.
-func (t *plainTable) renameColumns(ctx context.Context) {
+// upgradeColumns tries until the tables of a catalog have today's columns. A write upgrades them too, but the table
+// of an idle team may never get one, and a query engine must find the same columns in all tables.
+func (t *plainTable) upgradeColumns(ctx context.Context) {
 	catalog, isCatalog := t.files.bucket.(objstore.Catalog)
 	if !isCatalog {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	repeat(ctx, t.options.Logger, backgroundInterval, "failed to rename old columns", func(ctx context.Context) error {
-		err := catalog.RenameColumns(ctx)
+	repeat(ctx, t.options.Logger, backgroundInterval, "failed to upgrade the columns", func(ctx context.Context) error {
+		err := catalog.UpgradeColumns(ctx)
 		if err == nil {
 			stop()
 		}

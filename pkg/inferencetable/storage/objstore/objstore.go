@@ -121,9 +121,9 @@ type Catalog interface {
 	// one upload, and the error matches table.ErrConflict if its name is taken, or if one of Removed has another version
 	// or is gone. Nothing has changed then.
 	Commit(ctx context.Context, change Change) error
-	// RenameColumns gives the columns in the tables of an earlier release their current names. One table's failure does
-	// not stop the others.
-	RenameColumns(ctx context.Context) error
+	// UpgradeColumns gives the tables of an earlier release the current columns, so that a query can name them in a table
+	// that gets no new rows. One table's failure does not stop the others.
+	UpgradeColumns(ctx context.Context) error
 	// Invalidate makes the next List show what other processes have changed.
 	Invalidate()
 	// Reload makes the next List show the current state of one table, or show it as unreadable if loading fails.
