@@ -103,7 +103,7 @@ func (c *Call) IsGeneration() bool {
 
 // NamesLLM reports whether Model was taken from an LLM call or a multipart form, and not from a predictive protocol.
 func (c *Call) NamesLLM() bool {
-	if c.Model == "" {
+	if c.Model == "" || isModerationPath(c.Path) {
 		return false
 	}
 	if c.ResponseModel != "" || ForPath(c.Path).Family() == FamilyLLM {

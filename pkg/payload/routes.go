@@ -205,6 +205,12 @@ var GenericInferencePaths = []string{
 // modelNamingPaths are the routes of vLLM at which any request names its model and its user as an LLM's does.
 var modelNamingPaths = []string{"/classify", "/v1/score", "/v1/decisions", "/v1/systemone"}
 
+// isModerationPath reports whether a path is that of OpenAI's moderation API, after any prefix of a gateway. That API
+// names a model and counts no tokens. The path decides, because an exchange can be logged without its bodies.
+func isModerationPath(requestPath string) bool {
+	return strings.HasSuffix(strings.TrimSuffix(requestPath, "/"), "/moderations")
+}
+
 // IsGenericInferencePath reports whether a path is among [GenericInferencePaths].
 func IsGenericInferencePath(requestPath string) bool {
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }

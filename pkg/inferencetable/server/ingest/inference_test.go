@@ -97,6 +97,21 @@ func TestRequestForOneTokenIsNotCutOff(t *testing.T) {
 	}
 }
 
+func TestModerationNeedsNoTokens(t *testing.T) {
+	for path, want := range map[string]string{
+		"/v1/moderations": "", "/openai/moderations/": "", "/v1/chat/moderations": "", "/moderations/ask": "finished",
+	} {
+		for _, omitted := range []string{"sampling", "policy", "memory"} {
+			x := newFixture(t, PipelineOptions{}).row(
+				newEvent(table.KindRequest, 1, path, "", "omitted", omitted, "genairequestmodel", "m"),
+				newEvent(table.KindResponse, 1, path, "", "omitted", omitted, "statuscode", "200"))
+			if x.InferenceStatus != want {
+				t.Errorf("%s, omitted for %s: got %q, want %q", path, omitted, x.InferenceStatus, want)
+			}
+		}
+	}
+}
+
 func TestFetchOfStoredResponseIsNoGeneration(t *testing.T) {
 	events := newExchange(1, "/v1/responses/resp_1", "", `{"object":"response","output":[]}`, "httpmethod", "GET")
 	if x := newFixture(t, PipelineOptions{}).row(events...); x.InferenceStatus != "" {
