@@ -76,6 +76,7 @@ const (
 	CorrelationID        = "correlationid"        // Shared by the events of an exchange.
 	SampledRate          = "sampledrate"          // The number of exchanges that the event represents.
 	ShedEvents           = "shedevents"           // The number of earlier gaps for which SampledRate makes up.
+	Kept                 = "sidenotekept"         // "true" if only a condition of sampling.always has kept the bodies.
 	Unpaired             = "unpaired"             // "true" if the exchange has no other event.
 	Unsplit              = "unsplit"              // Why a connection's messages were not logged one by one.
 	EncodedAttributes    = "encodedattributes"    // The values that are unsafe in a header, as a URL query.

@@ -68,6 +68,7 @@ var attributes = map[string]Properties{
 	CorrelationID:        {Kinds: both, IsEssential: true},
 	SampledRate:          {Kinds: withBodies, IsEssential: true},
 	ShedEvents:           {Kinds: withBodies, IsEssential: true},
+	Kept:                 {Kinds: withBodies, IsEssential: true},
 	Unpaired:             {Kinds: withBodies, IsEssential: true, FollowsSettings: true},
 	Unsplit:              {Kinds: both, IsEssential: true},
 	EncodedAttributes:    {Kinds: all},

@@ -49,7 +49,8 @@ type sampler struct {
 	traffic, thinnedTraffic float64
 	// bias is thinning.bias of the period that was visited last.
 	bias float64
-	// unsampled counts the exchanges of that period whose bodies the logger has not sampled. The sampler skips them.
+	// unsampled counts the exchanges of that period whose bodies the logger has not sampled, even if a condition has
+	// kept them. The sampler skips them.
 	unsampled int
 	// successWeight is how many exchanges of that period a success with bodies stands for, besides its sampling weight.
 	// Failures always keep their bodies, and would otherwise fill the sample.
@@ -119,7 +120,7 @@ func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total,
 	if err != nil {
 		return 0, 0, fmt.Errorf("count requests: %w", err)
 	}
-	s.bias, query.Filter = thinning.bias, query.Filter.WithoutUnsampled()
+	s.bias, query.Filter = thinning.bias, query.Filter.WithoutUnsampled().WithoutKept()
 
 	var read progress
 	for total > 0 && query.Sample.To < 1 {
@@ -143,7 +144,7 @@ func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total,
 // countWeights returns the number of matching exchanges apart from the unsampled ones, and the thinning that their
 // weights call for. It sets s.unsampled and s.successWeight.
 func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total int, _ thinning, _ error) {
-	fields := []string{"sampled_rate", "failed", "request_omitted", "response_omitted"}
+	fields := []string{"sampled_rate", "failed", "request_omitted", "response_omitted", table.KeptColumn.Name}
 	result, err := s.querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: fields})
 	if err != nil {
 		return 0, thinning{}, err
@@ -153,7 +154,7 @@ func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total 
 	successes := 0
 	var sampled []table.Group
 	for _, group := range result.Groups {
-		if slices.Contains(group.Values[2:], table.OmittedSampling) {
+		if slices.Contains(group.Values[2:4], table.OmittedSampling) || group.Values[4] == "true" {
 			s.unsampled += group.Exchanges
 			continue
 		}

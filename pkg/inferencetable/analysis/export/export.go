@@ -87,7 +87,8 @@ func (e *Exporter) selectExchanges(ctx context.Context, query table.Query) iter.
 }
 
 // read yields the result of a query, reports the progress, and adds unreadable files to the summary. It skips and
-// counts derived exchanges, redirects and repeated hops. Any error that it yields is the last element.
+// counts derived exchanges, redirects, repeated hops, and the exchanges that only a condition has kept. Any error that it
+// yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	exchanges := func(yield func(*table.Exchange, error) bool) {
 		for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
@@ -96,6 +97,10 @@ func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary
 			}
 			if err == nil && x.DerivedFrom != "" {
 				summary.skip(table.DerivedSummary, 1)
+				continue
+			}
+			if err == nil && x.IsKeptByCondition() && e.Filter.SkipsKept() {
+				summary.skip(table.KeptSummary, 1)
 				continue
 			}
 			if err == nil && x.IsRedirect() {

@@ -45,8 +45,12 @@ func (e *Exporter) withoutRepeats(
 
 		memory := membudget.NewScope(ctx)
 		defer memory.Release()
+		among := e.Filter
+		if among.SkipsKept() {
+			among = among.WithoutKept() // A hop that is skipped cannot stand for another.
+		}
 		finder := hop.Finder{
-			Querier: e.Querier, Among: e.Filter, WithScores: true, Memory: memory, Unreadable: &summary.Unreadable,
+			Querier: e.Querier, Among: among, WithScores: true, Memory: memory, Unreadable: &summary.Unreadable,
 		}
 		var batch []*table.Exchange
 		var bytes int64

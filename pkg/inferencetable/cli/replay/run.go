@@ -139,6 +139,9 @@ func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) i
 }
 
 func (r *replayRun) skipReason(models []table.Model, x *table.Exchange) string {
+	if x.IsKeptByCondition() && r.config.filter.SkipsKept() {
+		return table.KeptSummary
+	}
 	target := r.config.options.Target
 	if !r.config.allowsSameModel && replay.IsSameModel(models, x, target.URL) && !replay.RenamesModel(x, target.Model) {
 		return sameModelReason

@@ -22,6 +22,7 @@ func TestInferenceStatus(t *testing.T) {
 	)
 	const response, failed = table.KindResponse, table.KindFailure
 	const code, reason, tokens, errorType = "statuscode", "genaifinishreasons", "genaioutputtokens", "genaierrortype"
+	const kept = "sidenotekept"
 	for name, test := range map[string]struct {
 		path       string
 		kind       table.EventKind
@@ -36,6 +37,8 @@ func TestInferenceStatus(t *testing.T) {
 		"limit":           {"", response, answer, []string{reason, "stop,length", tokens, "1"}, "cut_off", false},
 		"no reason":       {"", response, chunk + "data: [DONE]\n\n", []string{"genaifirstchunkms", "1"}, "cut_off", true},
 		"blank":           {"", response, blank, []string{reason, "stop", tokens, "1"}, "empty", false},
+		"blank and kept":  {"", response, blank, []string{reason, "stop", tokens, "1", kept, "true"}, "finished", false},
+		"limit and kept":  {"", response, answer, []string{reason, "length", tokens, "9", kept, "true"}, "cut_off", false},
 		"stopped":         {"", failed, chunk, []string{code, "200", tokens, "1"}, "interrupted", true},
 		"timeout":         {"", failed, "", []string{code, "0"}, "interrupted", true},
 		"gateway timeout": {"", failed, "", []string{code, "504"}, "interrupted", true},

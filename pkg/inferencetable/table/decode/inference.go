@@ -21,6 +21,9 @@ import (
 func InferenceStatus(x *table.Exchange) string {
 	call := x.Call()
 	call.ReadResponse(x.ResponseBody())
+	if x.IsKeptByCondition() {
+		x = asUnsampled(x)
+	}
 	switch {
 	case call.IsAuxiliary():
 		return table.InferenceAuxiliary
@@ -41,6 +44,16 @@ func InferenceStatus(x *table.Exchange) string {
 	default:
 		return table.InferenceFinished
 	}
+}
+
+// asUnsampled returns a copy of x without its bodies. A body can show that an answer is empty where the attributes do
+// not, so a condition that selects such answers would otherwise raise the rate of cut-off answers.
+func asUnsampled(x *table.Exchange) *table.Exchange {
+	row := *x
+	row.Request, row.RequestBinary, row.RequestOmitted = "", nil, table.OmittedSampling
+	row.Response, row.ResponseBinary, row.ResponseOmitted = "", nil, table.OmittedSampling
+	row.Output = ""
+	return &row
 }
 
 // generatesText goes by the path first, and decodes the bodies only if needed, because the head's lock may be held.

@@ -285,6 +285,9 @@ func (g *generator) identify(x *table.Exchange) {
 		x.ClientRequestID = fmt.Sprint("client-", g.exchanges)
 	}
 	x.SampledRate = []*int64{nil, nil, new(int64(0)), new(int64(1)), new(int64(100))}[g.exchanges%5]
+	if g.exchanges%7 == 0 {
+		x.KeptByCondition = new(true)
+	}
 	x.CorrelationID = fmt.Sprintf("%d-%d", g.random.IntN(100), g.exchanges)
 	x.TraceID = pick(g.random, "", fmt.Sprintf("ada%029d", g.random.IntN(20)))
 	if x.AgentInstance != "" {

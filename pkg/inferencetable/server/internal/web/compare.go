@@ -72,6 +72,13 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 	if err != nil {
 		return err
 	}
+	if r.filter.SkipsKept() {
+		kept, err := table.Count(r.Context(), r.querier, r.filter.With(table.KeptColumn.Name, "true"))
+		if err != nil {
+			return err
+		}
+		unsampled.Exchanges += kept.Exchanges
+	}
 	view := compareFormView{
 		Unsampled: unsampled.Exchanges,
 		Back:      link{Label: "All requests", URL: r.filter.url("/")},
@@ -162,6 +169,9 @@ func selectLatest(r *request) (latestExchanges, error) {
 		keys:         make(map[table.Key]bool),
 		models:       make(map[string]bool),
 		unknownPaths: make(map[string]bool),
+	}
+	if r.filter.SkipsKept() {
+		latest.filter = latest.filter.WithoutKept()
 	}
 	query := table.Query{Filter: latest.filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {

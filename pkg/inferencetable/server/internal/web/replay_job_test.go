@@ -192,6 +192,10 @@ func TestCompareOffersTheRequestsWithSampledBodies(t *testing.T) {
 	c := newClient(t, store)
 	c.get("/compare?since=all").assertContains("Sends 2 recorded requests", "leaves out 1,198 requests whose bodies")
 	c.get(pathOf(store.rows[2])).assertContains("keeps only a sample of the bodies")
+
+	store.rows[1].KeptByCondition = new(true)
+	c.get("/compare?since=all").assertContains("Sends 1 recorded request", "leaves out 1,199 requests whose bodies")
+	c.get("/compare?since=all&kept_by_condition=true").assertContains("Sends 1 recorded request")
 }
 
 func TestCompareSendsOnlyTheRequestsOfItsForm(t *testing.T) {
