@@ -158,3 +158,54 @@ func TestHeldRequestGivesWayToSampledOnes(t *testing.T) {
 		})
 	}
 }
+
+func TestConditionsApplyToEachTurnOfAWebSocket(t *testing.T) {
+	events := responsesEvents(3)
+	h := newHarness(t, agenttest.WithModel(responsesModel(events...)), agenttest.WithSettings("fields: {asked: input}",
+		`sampling: {percent: 10, by: sessionid, always: ["asked = 'Rude'"]}`))
+	conn := dialSocket(t, h, responsesPath, http.Header{"Session-Id": {"s0"}}, false)
+	for _, input := range []string{"Kind", "Rude", "Kind"} {
+		takeTurn(t, conn, createRequest(input), events)
+	}
+	conn.Close()
+	h.WaitIdle()
+
+	got := eventsWithoutReports(h.Sink)
+	if len(got) != 2 {
+		t.Fatalf("got %v, want the events of one turn", got)
+	}
+	for _, e := range got {
+		checkAttributes(t, e, map[string]string{"asked": "Rude", "sampledrate": "1", "omitted": ""})
+	}
+	if metrics := h.AdminBody("/metrics"); !strings.Contains(metrics, "\nsidenote_exchanges_kept_total 1\n") {
+		t.Errorf("got the metrics %s, want one kept exchange", metrics)
+	}
+}
+
+func TestConditionsApplyToGRPC(t *testing.T) {
+	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		_, _ = io.WriteString(w, grpcFrame("answer"))
+		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
+	})
+	h := newHarness(t, agenttest.WithModel(model),
+		agenttest.WithSettings(`sampling: {percent: 0.0001, always: ["subject LIKE '%/Pay' AND grpcstatus = 0"]}`))
+	client := agenttest.HTTP2Client(t)
+	for _, method := range []string{"Ask", "Pay"} {
+		response, err := client.Post("http://"+h.Address()+"/shop.Shop/"+method, "application/grpc",
+			strings.NewReader(grpcFrame(method)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		agenttest.ReadAll(t, response)
+	}
+	h.WaitIdle()
+
+	got := map[string]string{}
+	for _, e := range eventsWithoutReports(h.Sink) {
+		got[e.Kind()] += string(e.Data())
+	}
+	if want := map[string]string{"request": "Pay", "response": "answer"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -76,6 +76,10 @@ var Steps = []Step{
 	{Row: "sidenotebodyuser, sidenotebodysession", Settings: []string{"fields: {userid: payer}"}, Check: checkBodyUser},
 	{Row: "bodyattributes", Settings: []string{"fields: {feature: metadata.feature}"}, Check: checkBodyAttributes},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
+	{
+		Row: "sidenotekept", Check: checkKept,
+		Settings: []string{"sampling: {percent: 0.0001, of: Bodies, always: [statuscode = 200]}"},
+	},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
 	{Row: "unsplit", Check: checkUnsplit},
 	{Row: "agenthops", Check: checkAgentHops},
@@ -483,6 +487,10 @@ func checkBodyUser(f *Fixture) {
 
 func checkSampledRate(f *Fixture) {
 	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1", "shedevents": "", "unpaired": ""})
+}
+
+func checkKept(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sidenotekept": "true", "omitted": "", "sampledrate": ""})
 }
 
 func checkUsageEvent(f *Fixture) {

@@ -73,6 +73,8 @@ type Status struct {
 	Omitted map[string]uint64 `json:"omitted"`
 	// OmittedAttributes counts the attributes that were omitted from events because they were invalid or too large.
 	OmittedAttributes uint64 `json:"omittedAttributes"`
+	// KeptExchanges counts the unsampled exchanges that a condition of sampling.always has kept.
+	KeptExchanges uint64 `json:"keptExchanges,omitempty"`
 	// Redacted counts the events that each current rule for redaction has changed.
 	Redacted RuleCounts `json:"redacted,omitempty"`
 	// Unsplit counts the connections and gRPC calls whose messages were not logged one by one, keyed by the value of

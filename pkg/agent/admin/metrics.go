@@ -102,6 +102,12 @@ var Metrics = []Metric{
 		},
 	},
 	{
+		Name: "sidenote_exchanges_kept_total",
+		Type: TypeCounter,
+		Help: "Total number of exchanges that were not sampled, but were kept by a condition of sampling.always.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.KeptExchanges) },
+	},
+	{
 		Name:  "sidenote_events_redacted_total",
 		Type:  TypeCounter,
 		Help:  "Total number of events that a rule for redaction has changed, by the rule's name and type.",

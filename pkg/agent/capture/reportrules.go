@@ -31,10 +31,11 @@ type ReportRules struct {
 	Redact    map[redaction.RuleType][]string `json:"redact"`
 	Truncated int                             `json:"truncated,omitempty"`
 
-	Patterns      int `json:"patterns"`
-	Keep          int `json:"keep"`
-	OptOutHeaders int `json:"optOutHeaders"`
-	SamplingBy    int `json:"samplingBy"`
+	Patterns       int `json:"patterns"`
+	Keep           int `json:"keep"`
+	OptOutHeaders  int `json:"optOutHeaders"`
+	SamplingBy     int `json:"samplingBy"`
+	SamplingAlways int `json:"samplingAlways"`
 }
 
 func newReportRules(settings agentconfig.State, rules []redaction.Rule) ReportRules {
@@ -47,6 +48,7 @@ func newReportRules(settings agentconfig.State, rules []redaction.Rule) ReportRu
 		Patterns:        len(settings.Redact.Merged().Patterns),
 		OptOutHeaders:   len(settings.OptOutHeaders),
 		SamplingBy:      min(len(settings.Sampling.By), 1),
+		SamplingAlways:  len(settings.Sampling.Always),
 	}
 	if r.Payload != agentconfig.PayloadAll && r.Payload != agentconfig.PayloadUnconfirmed {
 		r.Payload = agentconfig.PayloadNone // An unknown value has that effect, and may have any length.

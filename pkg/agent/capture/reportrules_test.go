@@ -80,13 +80,13 @@ usageEvents: true
 paths: [/secret]
 payloadOptOutHeader: X-Secret
 headers: {secret: X-Tenant}
-sampling: {percent: 5, by: secret, of: Bodies}
+sampling: {percent: 5, by: secret, of: Bodies, always: ["secret = 'secret'"]}
 redact: {fields: [salary], values: [email], patterns: [SECRET=secret], keep: [secret@a.example], pseudonyms: [userid]}
 `)
 	c.Drain()
 	const want = `{"payload":"All","mode":"response","usageEvents":true,"samplingPercent":5,"samplingOf":"Bodies",` +
 		`"unconfirmed":false,"redact":{"default":["credentials"],"field":["salary"],"pseudonym_without_key":["userid"],` +
-		`"value":["email"]},"patterns":1,"keep":1,"optOutHeaders":1,"samplingBy":1}`
+		`"value":["email"]},"patterns":1,"keep":1,"optOutHeaders":1,"samplingBy":1,"samplingAlways":1}`
 	if got := string(receivedReports(t, sink, 1)[0].Rules); got != want {
 		t.Errorf("got the rules %s, want %s", got, want)
 	}

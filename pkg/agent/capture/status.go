@@ -42,6 +42,7 @@ func (c *Capture) Status() admin.Status {
 		Settings:          settings,
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
+		KeptExchanges:     c.recorder.KeptExchanges(),
 		Redacted:          c.redacted.snapshot(),
 		Unsplit:           c.recorder.UnsplitCounts(),
 		Shedding:          isShedding,

@@ -39,8 +39,11 @@ type Exchange struct {
 	Method string
 	// ReceivedAt is when the request headers arrived.
 	ReceivedAt time.Time
-	// Sampled is true if the exchange is logged in full regardless of its outcome. Otherwise only a failure is.
+	// Sampled is true if the exchange is logged in full regardless of its outcome. Otherwise only a failure is, or
+	// a candidate that matches.
 	Sampled bool
+	// IsCandidate is true if the exchange is not sampled, but a condition of sampling.always may yet keep it.
+	IsCandidate bool
 	// SamplesBodies is true if sampling costs the exchange only its bodies, and not its events.
 	SamplesBodies bool
 	// HasUsageEvent is true if the exchange ends with a usage event.
@@ -95,8 +98,11 @@ type Exchange struct {
 	redactedRequest redactedRequest
 	// maxExtensions is an upper bound for the number of extensions of each event.
 	maxExtensions int
-	// bypassesSampling is set by Builder.Response for a failure that is logged in full.
-	bypassesSampling bool
+	// bypassesSampling is set by Builder.Response for a failure that is logged in full, and for a match of a condition.
+	// isKept is set for a match that was not sampled.
+	bypassesSampling, isKept bool
+	// heldRequest is the result of Builder.ReadHeldRequest, until the request is processed.
+	heldRequest *content
 	// usage is nil until a body has been read for the usage event.
 	usage *usageAttributes
 }
@@ -171,7 +177,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		exchange.maxExtensions++ // urlquerypartial
 	}
 	if b.isAlwaysUnpaired() || b.settings.Sampling.Percent > 0 {
-		exchange.maxExtensions++ // unpaired or sampledrate
+		exchange.maxExtensions++ // unpaired, sampledrate or sidenotekept
 	}
 	if b.usesKServeProfile() {
 		exchange.maxExtensions += maxKServeExtensions
@@ -249,8 +255,8 @@ func (x *Exchange) DetectByBody(body []byte) {
 	}
 }
 
-// failureRate returns how many exchanges a failure event represents: its own, plus those dropped under overload just
-// before it. It returns 0 if neither sampling nor overload applies.
+// failureRate returns how many exchanges a failure or a match of a condition represents: its own, plus those dropped
+// under overload just before it. It returns 0 if neither sampling nor overload applies.
 func (x *Exchange) failureRate() int {
 	if x.SampledRate == 0 && x.ShedExchanges == 0 {
 		return 0

@@ -24,6 +24,11 @@ func appendPayloadAttributes(attributes []Attribute, decoded payload.Metadata) [
 	return attributes
 }
 
+// mcpAttributes returns the attributes of a request that describe an MCP call.
+func mcpAttributes(decoded *payload.Metadata) []Attribute {
+	return appendPayloadAttributes(nil, payload.Metadata{MCPMethod: decoded.MCPMethod, ToolName: decoded.ToolName})
+}
+
 // appendResponseID appends the ID of an LLM's response. Other protocols echo text from the request as their ID.
 func appendResponseID(attributes []Attribute, decoded *payload.Metadata) []Attribute {
 	if decoded.Operation == payload.OperationNone || metadata.ValidateValue(decoded.ResponseID) != nil {

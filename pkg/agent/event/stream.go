@@ -35,12 +35,12 @@ func (b *Builder) mergesStreams() bool {
 	return b.settings.Streams != agentconfig.StreamFrames
 }
 
-// canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an unsampled
-// exchange, which has a body only if it fails, because failures are not merged. Attributes from its fields need it too.
+// canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an exchange
+// that has a body only if it fails, because failures are not merged. Attributes from its fields need it too.
 func (b *Builder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
-	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() &&
+	sendsBody := exchange.MayKeepBodies() && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() &&
 		b.settings.Mode != agentconfig.ModeRequest
 	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
 	return mayBeLLM && canStream && (sendsBody || len(b.responsePaths) > 0)

@@ -26,9 +26,11 @@ import (
 const maxCachedExpressions = 4096
 
 var (
-	tokenPattern   = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\S`)
-	wordPattern    = regexp.MustCompile(`^\w*[a-zA-Z]\w*$`)
-	decimalPattern = regexp.MustCompile(`[\s<>=(-]\d+\.\d`)
+	tokenPattern = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\S`)
+	wordPattern  = regexp.MustCompile(`^\w*[a-zA-Z]\w*$`)
+	// wordOrStringPattern matches the beginning of a token. A single quotation mark is no string.
+	wordOrStringPattern = regexp.MustCompile(`(?s)^(\w|['"].)`)
+	decimalPattern      = regexp.MustCompile(`[\s<>=(-]\d+\.\d`)
 
 	keywords = []string{"and", "or", "xor", "not", "like", "exists", "in", "true", "false"}
 
@@ -43,6 +45,10 @@ var (
 // Expression is a parsed expression. It is safe for concurrent use.
 type Expression struct {
 	tree sql.Expression
+	// Attributes are those that the expression refers to. They must not be modified.
+	Attributes []string
+	// conditionErr is the error of ParseCondition.
+	conditionErr error
 }
 
 // Parse parses an expression. That takes milliseconds, so it remembers the results for recent sources.
@@ -68,7 +74,12 @@ func parse(source string) (expression *Expression, err error) {
 		}
 	}()
 	tree, err := parser.Parse(source)
-	return &Expression{tree: tree}, err
+	if err != nil {
+		return nil, err
+	}
+	expression = &Expression{tree: tree, Attributes: Attributes(source)}
+	expression.conditionErr = expression.checkCondition(source)
+	return expression, nil
 }
 
 // Evaluate returns the value of the expression: a bool, an int32 or a string. A missing attribute is an error.

@@ -89,6 +89,9 @@ type Sampling struct {
 	By string `yaml:"by,omitempty"`
 	// Of selects what is sampled. Empty means SampleExchanges.
 	Of SamplingUnit `yaml:"of,omitempty"`
+	// Always lists CloudEvents SQL expressions. An exchange whose response or failure event matches any of them is logged
+	// as if it had been sampled.
+	Always []string `yaml:"always,omitempty"`
 }
 
 // SamplingUnit selects what an exchange loses if it is not sampled.

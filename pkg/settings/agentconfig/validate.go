@@ -63,6 +63,9 @@ func (s Settings) Validate() error {
 	for field, err := range s.ProfileConflicts() {
 		errs = append(errs, fmt.Errorf("%s: %w", field, err))
 	}
+	for field, err := range s.ConditionErrors() {
+		errs = append(errs, fmt.Errorf("%s: %w", field, err))
+	}
 	if _, err := s.SamplingSources(); err != nil {
 		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
 	}

@@ -38,6 +38,11 @@ func (r *Recorder) OmittedAttributes() uint64 {
 	return r.omittedAttributes.Load()
 }
 
+// KeptExchanges returns the number of unsampled exchanges that a condition of sampling.always has kept.
+func (r *Recorder) KeptExchanges() uint64 {
+	return r.keptExchanges.Load()
+}
+
 func (r *Recorder) recordExchangeFiltered(reason string) {
 	r.sender.RecordFiltered(reason)
 	r.sender.RecordFiltered(reason)

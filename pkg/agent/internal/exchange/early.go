@@ -8,6 +8,7 @@ package exchange
 import (
 	"cmp"
 	"net/http"
+	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -30,6 +31,12 @@ type earlyExchange struct {
 	info   *event.Exchange
 	// filtered is the event.Filtered* reason if config excludes the whole exchange.
 	filtered string
+
+	// mu guards the fields below, which the exchange also uses if it loses its response.
+	mu sync.Mutex
+	// heldRequest is a request that was queued as a sampled one, and that the settings have then made a candidate.
+	heldRequest *eventJob
+	hasEnded    bool
 }
 
 // newEarlyExchange copies what later settings may read of a request, and adds its memory to info. It returns nil unless
@@ -72,7 +79,7 @@ func (r *Recorder) settle(job *eventJob) (filtered string) {
 		return x.filtered
 	case x.config.excludesByMode(job):
 		return event.FilteredMode
-	case isRequest && wasSampled && !x.info.IsSelected():
+	case isRequest && wasSampled && !x.info.IsSelected() && !x.info.IsCandidate:
 		x.info.HasNoRequest = true // A failure is still logged.
 		return event.FilteredSampling
 	default:
@@ -97,6 +104,7 @@ func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
 	case x.recorded.UsageEvents && config.Sampling.Of == agentconfig.SampleBodies:
 		x.info.SamplesBodies, x.info.SampledRate = true, 0 // The pause has recorded the unsampled exchanges too.
 	}
+	x.info.IsCandidate = x.config.isCandidate(x.info)
 
 	decision := filterRequest(request, &config.Settings)
 	first := cmp.Or(job.heldRequest, job)
@@ -107,4 +115,42 @@ func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
 		x.filtered = event.FilteredOff
 	}
 	x.info.HasUsageEvent = x.info.HasUsageEvent && x.filtered == ""
+}
+
+// holdEarlyRequest makes the queued request of an early candidate wait for its response, and reports whether it has
+// taken the job. The job must be settled.
+func (r *Recorder) holdEarlyRequest(job *eventJob) bool {
+	if job.response != nil || job.isHeld || job.skipReason != "" || !job.info.IsCandidate {
+		return false
+	}
+	x := job.early
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.hasEnded {
+		r.dropHeldRequest(job, event.LostMemory)
+	} else {
+		x.heldRequest = new(*job) // The batch still reads the outbox of the original.
+		x.heldRequest.isHeld = true
+	}
+	return true
+}
+
+// end returns the request of holdEarlyRequest, or nil. No request is held afterwards. x may be nil.
+func (x *earlyExchange) end() *eventJob {
+	if x == nil {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	request := x.heldRequest
+	x.heldRequest, x.hasEnded = nil, true
+	return request
+}
+
+// takeEarlyRequest gives the job of a response the request that holdEarlyRequest has kept for it, if there is one.
+func (j *eventJob) takeEarlyRequest() {
+	if request := j.early.end(); request != nil {
+		request.outbox, request.body.AwaitTurn = j.outbox, j.body.AwaitTurn
+		j.heldRequest = request
+	}
 }

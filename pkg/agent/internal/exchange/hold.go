@@ -6,13 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"cmp"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // holdsRequest reports whether a request is kept in memory until its exchange ends: an unsampled one, so that its
-// body can be logged if the exchange fails, and a skipped one for the usage event.
+// body can be logged if the exchange fails or matches a condition, and a skipped one for the usage event.
 func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	if c.requestSkipReason(info) != "" {
 		return c.UsageEvents
@@ -35,6 +37,22 @@ func (x *exchange) reserveForRequest() *memory.Reservation {
 	return x.recorder.limiter.Reserve(0)
 }
 
+// readHeldRequest decodes the held request of a candidate, if it may have an event. job is that of the response.
+func (r *Recorder) readHeldRequest(job *eventJob) {
+	request := job.heldRequest
+	if request == nil || !job.info.IsCandidate {
+		return
+	}
+	if request.early != nil {
+		request.skipReason = cmp.Or(request.skipReason, r.settle(request))
+	}
+	if request.skipReason == "" {
+		request.reservation.Commit()
+		r.prepareBody(request)
+		request.builder.ReadHeldRequest(request.info, request.body)
+	}
+}
+
 // processHeldRequest processes the held request of a response's job, if it still has one. isLogged is false if sampling
 // leaves the exchange no events.
 func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
@@ -48,6 +66,7 @@ func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
 	case request.skipReason != "":
 	case !isLogged:
 		request.skipReason = event.FilteredSampling
+	case request.queuedAt > 0: // It was reserved when it was queued. See holdEarlyRequest.
 	case !request.reserve(nil):
 		request.skipReason = event.LostMemory
 	}
@@ -72,7 +91,9 @@ func (x *exchange) takeHeldRequestLocked() *eventJob {
 		return nil
 	}
 	x.isRequestHeld = false
-	return x.takeRequestLocked()
+	request := x.takeRequestLocked()
+	request.isHeld = true
+	return request
 }
 
 // reclaimHeldRequests frees the bodies of unsampled requests until tryReserve succeeds, and reports whether it did.

@@ -63,14 +63,14 @@ func (b *bodyBuffer) raiseLimit(chunk []byte) {
 }
 
 // raiseResponseLimitLocked is raiseLimit for the response, unless its capture serves only a failure that is unlikely:
-// the exchange is not sampled, or the event will have the merged form of a stream.
+// the exchange is neither sampled nor a candidate, or the event will have the merged form of a stream.
 func (x *exchange) raiseResponseLimitLocked(chunk []byte) {
 	body, stream := &x.responseBody, x.responseDecoder.stream
 	if !body.outgrowsLimit(chunk) {
 		return
 	}
 	isMerged := x.config.Streams != agentconfig.StreamFrames && stream != nil && stream.IsMerging()
-	isUnsampledSuccess := !x.info.Sampled && x.response.Status/100 == 2
+	isUnsampledSuccess := !x.info.MayKeepBodies() && x.response.Status/100 == 2
 	if isUnsampledSuccess || (isMerged && stream.Metadata().IsStream) {
 		body.isLimitFinal = true
 	}

@@ -33,7 +33,7 @@ const (
 type pause struct {
 	// arguments are the settings that the pod has started with, and config records whatever later ones may ask for.
 	arguments, config *configSnapshot
-	// withUnsampled is config, but also records what usage events and sampled bodies need of unsampled exchanges.
+	// withUnsampled is config, but also records what later settings may need of unsampled exchanges.
 	withUnsampled *configSnapshot
 	startedAt     time.Time
 	onFull        func()
@@ -67,6 +67,7 @@ func (r *Recorder) Pause(arguments agentconfig.Settings, onFull func()) {
 	if settings.Sampling.Percent > 0 && settings.Profile != agentconfig.ProfileKServe {
 		settings.UsageEvents = true
 		withUnsampled = newConfig()
+		withUnsampled.hasConditions = true
 	}
 	r.pause.Store(&pause{
 		arguments:     newConfigSnapshot(arguments, config.builder),

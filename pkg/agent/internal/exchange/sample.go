@@ -24,6 +24,18 @@ func (c *configSnapshot) sample(info *event.Exchange, request *http.Request) {
 		// Under a ban, no request has to be held for its body.
 		info.Sampled = info.Sampled || c.Payload != agentconfig.PayloadAll
 	}
+	info.IsCandidate = c.isCandidate(info)
+}
+
+// isCandidate reports whether a condition of sampling.always could give an exchange more than sampling does.
+func (c *configSnapshot) isCandidate(info *event.Exchange) bool {
+	hasNothingToGain := info.Sampled || (info.SamplesBodies && c.Payload != agentconfig.PayloadAll)
+	return c.hasConditions && !hasNothingToGain
+}
+
+// needsOnlyFailure reports whether the exchange has no event unless it fails. Sampling does not apply to failures.
+func (x *exchange) needsOnlyFailure() bool {
+	return !x.info.IsSelected() && !x.info.IsCandidate && !x.config.UsageEvents
 }
 
 // sample decides whether to log an exchange: by its key, or at random if the key is empty. rate is the number of

@@ -33,7 +33,7 @@ func (r *Recorder) IsShedding() bool {
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
 // events fit in memory. If they do, it returns true even for a shed exchange whose outcome must still be observed: for
-// its usage event, or because it is unsampled, and so counts as lost only if it fails.
+// its usage event, or because it is unsampled, and so counts as lost only if it fails or matches a condition.
 func (r *Recorder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(r.backlog()) {
 		if !config.isEarly { // The settings that it will get may put it in another group.
@@ -52,7 +52,8 @@ func (r *Recorder) shouldRecord(info *event.Exchange, config *configSnapshot, ha
 	}
 	r.recordShedExchange(info, config.Mode)
 	if hasMemory && config.UsageEvents {
-		info.Sampled, info.SamplesBodies = false, true // It stays selected, and its bodies have no claim to memory.
+		// It stays selected, and its bodies have no claim to memory.
+		info.Sampled, info.IsCandidate, info.SamplesBodies = false, false, true
 		return true
 	}
 	r.loseUsage(config, event.LostMemory)

@@ -22,13 +22,19 @@ type configSnapshot struct {
 	optOutHeaders []string
 	// isEarly is true for the configuration of a pause.
 	isEarly bool
+	// hasConditions is true if sampling.always is set, or may be by the end of a pause.
+	hasConditions bool
 }
 
 func newConfigSnapshot(settings agentconfig.Settings, builder *event.Builder) *configSnapshot {
 	config := &configSnapshot{Settings: settings, builder: builder, optOutHeaders: settings.OptOutHeaders}
+	config.hasConditions = len(settings.Sampling.Always) > 0
 	settings.Payload = agentconfig.PayloadNone
 	config.withoutBodies = sync.OnceValue(func() *configSnapshot {
-		return &configSnapshot{Settings: settings, builder: builder.WithSettings(settings), isEarly: config.isEarly}
+		return &configSnapshot{
+			Settings: settings, builder: builder.WithSettings(settings),
+			isEarly: config.isEarly, hasConditions: config.hasConditions,
+		}
 	})
 	return config
 }

@@ -51,6 +51,8 @@ type eventJob struct {
 	usageReservation *memory.Reservation
 	// heldRequest is the request that has waited for this response, or nil.
 	heldRequest *eventJob
+	// isHeld is true for such a request.
+	isHeld bool
 	// skipReason is the event.Filtered* or event.Lost* reason why the body has no event, if that is known.
 	skipReason string
 	// early is nil unless the exchange began during a pause.
@@ -229,17 +231,24 @@ func (r *Recorder) processBody(job *eventJob) {
 		}
 	}()
 
+	if job.response != nil {
+		job.takeEarlyRequest()
+	}
 	if job.heldRequest != nil && job.heldRequest.skipReason == "" {
 		job.response.BeforeEvent = func() { r.processHeldRequest(job, true) }
 	}
 	if job.early != nil {
 		job.skipReason = cmp.Or(job.skipReason, r.settle(job))
+		if r.holdEarlyRequest(job) {
+			return
+		}
 	}
 
 	var e *event.Event
 	var reason string
 	switch {
 	case job.skipReason == "":
+		r.readHeldRequest(job)
 		r.prepareBody(job)
 		e, reason = job.buildEvent()
 	case job.info.HasUsageEvent:
@@ -260,6 +269,9 @@ func (r *Recorder) processBody(job *eventJob) {
 	default:
 		if reason != "" {
 			r.recordOmitted(reason)
+		}
+		if job.response != nil && job.info.IsKept() {
+			r.keptExchanges.Add(1)
 		}
 		job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
 		r.send(e, job, job.reservation)

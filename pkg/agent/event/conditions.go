@@ -1,0 +1,86 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"maps"
+	"slices"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/cesql"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+func parseConditions(sampling agentconfig.Sampling) (conditions []*cesql.Expression) {
+	for _, source := range sampling.Always {
+		condition, _ := cesql.Parse(source) // Validated with the settings.
+		conditions = append(conditions, condition)
+	}
+	return conditions
+}
+
+// MayKeepBodies reports whether the bodies of the exchange may be logged even if it succeeds.
+func (x *Exchange) MayKeepBodies() bool {
+	return x.Sampled || x.IsCandidate
+}
+
+// IsKept reports whether only a condition of sampling.always has kept the exchange, or its bodies. Builder.Response
+// decides that.
+func (x *Exchange) IsKept() bool {
+	return x.isKept
+}
+
+// ReadHeldRequest decodes the request of a candidate before its response, because a condition can name the attributes
+// that come from it. body must stay unchanged until Request or ReadForUsage has been called for it, or it is dropped.
+func (b *Builder) ReadHeldRequest(exchange *Exchange, body *Body) {
+	const isSent = false
+	c := b.readRequest(exchange, body, isSent)
+	exchange.heldRequest, exchange.mcpAttributes = &c, mcpAttributes(&c.decoded)
+}
+
+// needsConditions reports whether the conditions can change the events of an exchange. They do so even for a sampled
+// one if it has a weight, because a match stands only for itself.
+func (b *Builder) needsConditions(exchange *Exchange) bool {
+	hasWeight := exchange.Sampled && !exchange.SamplesBodies
+	return len(b.conditions) > 0 && (exchange.IsCandidate || hasWeight)
+}
+
+// matchesCondition evaluates the conditions on the event that the response would have without its body. So the result is
+// the same whether or not the exchange was sampled, and a body that is not sent is not redacted.
+func (b *Builder) matchesCondition(exchange *Exchange, response *Response, c content, isFailure bool) bool {
+	// This event is not sent, so it must leave no trace in the exchange or in the metrics.
+	x, uncounted := *exchange, *b
+	x.Sampled, x.SamplesBodies = false, true
+	x.redactedRequest.isMasked = maps.Clone(x.redactedRequest.isMasked)
+	uncounted.countRule = nil
+	if x.heldRequest != nil && b.pseudonymizer != nil {
+		uncounted.recordHeldIDs(&x)
+	}
+
+	kind, attributes := cloudevent.KindResponse, responseAttributes(&x, response, &c.decoded)
+	if isFailure {
+		kind, attributes = cloudevent.KindFailure, appendEnding(attributes, response.cancellation(&c.decoded))
+	}
+	e, _ := uncounted.redact(b.build(&x, kind, response.EndedAt, &c, attributes), &x.redactedRequest, nil, nil)
+	visible := e.Context.(*cloudevents.EventContextV1)
+	for _, name := range agentconfig.HiddenFromConditions {
+		delete(visible.Extensions, name)
+	}
+	return slices.ContainsFunc(b.conditions, func(condition *cesql.Expression) bool { return condition.Matches(visible) })
+}
+
+// recordHeldIDs notes the IDs of a held request as its event will, because a field of the response can repeat them.
+func (b *Builder) recordHeldIDs(x *Exchange) {
+	c := *x.heldRequest
+	if c.claims == (payload.Claims{}) {
+		c.claims = c.decoder.RequestClaims(payload.Body{ContentType: c.contentType, Data: c.data})
+	}
+	e := b.build(x, cloudevent.KindRequest, x.ReceivedAt, &c, nil)
+	b.redact(b.withClaims(e, c.claims), &x.redactedRequest, nil, nil)
+}
