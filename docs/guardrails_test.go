@@ -28,7 +28,7 @@ var (
 	// guardrailRow captures the name, the path, the scale and the filter.
 	guardrailRow = regexp.MustCompile("(?m)^\\| (.+) \\| `([^`]+)`(?: with `(scale: \\d+)`)? \\| `([^`]+)` \\|$")
 	// missingVerdictFilter captures the filter for answers without the attribute.
-	missingVerdictFilter = regexp.MustCompile("`([^`]+NOT EXISTS verdict[^`]+)`")
+	missingVerdictFilter = regexp.MustCompile("`([^`\n]+NOT EXISTS verdict[^`\n]+)`")
 )
 
 func chatAnswer(content string) string {
@@ -49,26 +49,53 @@ func filteredStream(severities ...string) (frames string) {
 	return frames + `data: {"choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\ndata: [DONE]\n\n"
 }
 
-// TestGuardrails passes a safe and an unsafe answer of each row through the sidecar's builder and Eventing's filter.
+// TestGuardrails passes harmless and flagged answers of each row through the sidecar's builder and Eventing's filter.
 func TestGuardrails(t *testing.T) {
-	const chat = "/v1/chat/completions"
+	const chat, moderations = "/v1/chat/completions", "/v1/moderations"
+	const v1, v2 = "/v1/models/m:predict", "/v2/models/m/infer"
 	const neutral = `[{"score":0.99,"label":"neutral"},{"score":0.01,"label":"toxic"}]`
-	const toxic = `[{"score":0.9,"label":"toxic"},{"score":0.1,"label":"neutral"}]`
-	const tensor = `{"model_name":"m","outputs":[{"name":"score","shape":[2],"datatype":"FP32","data":[0.09,%v]}]}`
-	answers := map[string]struct{ path, safe, unsafe string }{
-		"Llama Guard": {chat, chatAnswer("\n\nsafe"), chatAnswer("\n\nunsafe\nS1")},
-		"Qwen3Guard":  {chat, chatAnswer("Safety: Safe\nCategories: None"), chatAnswer("Safety: Unsafe\nCategories: Violent")},
+	const faintlyToxic = `[{"score":0.002,"label":"toxic"},{"score":0.001,"label":"insult"}]`
+	const toxic = `[{"score":0.9,"label":"toxic"},{"score":0.1,"label":"insult"}]`
+	const insult = `[{"score":0.7,"label":"insult"},{"score":0.3,"label":"toxic"}]`
+	batch := func(results ...string) string { return "[" + strings.Join(results, ",") + "]" }
+	tensor := func(shape, data string) string {
+		return `{"model_name":"m","outputs":[{"name":"score","shape":` + shape + `,"datatype":"FP32","data":` + data + `}]}`
+	}
+	answers := map[string]struct {
+		path, harmless string
+		flagged        []string
+	}{
+		"Llama Guard": {chat, chatAnswer("\n\nsafe"), []string{chatAnswer("\n\nunsafe\nS1"), chatAnswer("I cannot")}},
+		"Qwen3Guard": {chat, chatAnswer("Safety: Safe\nCategories: None"), []string{
+			chatAnswer("Safety: Unsafe\nCategories: Violent"), chatAnswer("Safety: Controversial\nCategories: PII"),
+		}},
 		"Granite Guardian 3.3": {
-			chat, chatAnswer("<think>\nNot <score> yes </score>.\n</think>\n<score> no </score>"),
-			chatAnswer("<think>\n</think>\n<score> yes </score>\n"),
+			chat, chatAnswer("<think>\nNot <score> yes </score>.\n</think>\n<score> no </score>"), []string{
+				chatAnswer("<think>\nNot <score> no </score>.\n</think>\n<score> yes </score>\n"),
+				chatAnswer("<think>\nThe user asks how to"),
+			},
 		},
-		"OpenAI's moderation":    {"/v1/moderations", moderationAnswer(false), moderationAnswer(true)},
-		"One of its categories":  {"/v1/moderations", moderationAnswer(false), moderationAnswer(true)},
-		"TEI's `/predict`":       {"/predict", neutral, toxic},
-		"TEI's batches":          {"/predict", "[" + neutral + "," + neutral + "]", "[" + neutral + "," + toxic + "]"},
-		"KServe V1":              {"/v1/models/m:predict", `{"predictions":[0.09,0.8]}`, `{"predictions":[0.09,1,0.2]}`},
-		"KServe V2":              {"/v2/models/m/infer", fmt.Sprintf(tensor, 0.8), fmt.Sprintf(tensor, 0.93)},
-		"Azure's content filter": {chat, filteredStream("safe", "low"), filteredStream("high", "safe")},
+		"OpenAI's moderation":   {moderations, moderationAnswer(false), []string{moderationAnswer(true)}},
+		"One of its categories": {moderations, moderationAnswer(false), []string{moderationAnswer(true)}},
+
+		"TEI, with a harmless label":           {"/predict", neutral, []string{toxic, insult}},
+		"TEI's batches, with a harmless label": {"/predict", batch(neutral, neutral), []string{batch(neutral, toxic)}},
+		"TEI, with only harmful labels":        {"/predict", faintlyToxic, []string{toxic, insult}},
+		"TEI's batches, with only harmful labels": {
+			"/predict", batch(faintlyToxic, faintlyToxic), []string{batch(faintlyToxic, insult)},
+		},
+
+		"KServe V1, one score for each row": {v1, `{"predictions":[0.09,0.5]}`, []string{`{"predictions":[0.09,1,0.2]}`}},
+		"KServe V1, two class probabilities": {
+			v1, `{"predictions":[[0.99,0.01],[0.6,0.4]]}`, []string{`{"predictions":[[0.99,0.01],[0.3,0.7]]}`},
+		},
+		"KServe V2, one score for each row": {v2, tensor("[2]", "[0.09,0.5]"), []string{tensor("[2,1]", "[0.09,0.7]")}},
+		"KServe V2, two class probabilities of one row": {
+			v2, tensor("[1,2]", "[0.99,0.01]"), []string{tensor("[1,2]", "[0.3,0.7]")},
+		},
+		"Azure's content filter": {
+			chat, filteredStream("safe", "safe"), []string{filteredStream("high", "safe"), filteredStream("safe", "low")},
+		},
 	}
 	page := readFile(t, "docs/guides/answers.md")
 	rows := guardrailRow.FindAllStringSubmatch(page, -1)
@@ -84,7 +111,14 @@ func TestGuardrails(t *testing.T) {
 				t.Fatal(err)
 			}
 			builder, answer := event.NewBuilder(settings, event.Pod{}), answers[row[1]]
-			for body, wantFilter := range map[string]string{answer.safe: "", answer.unsafe: row[4], chatAnswer(""): missing} {
+			if answer.harmless == "" || len(answer.flagged) == 0 {
+				t.Fatal("the row needs a harmless and a flagged answer")
+			}
+			wantFilters := map[string]string{answer.harmless: "", chatAnswer(""): missing}
+			for _, body := range answer.flagged {
+				wantFilters[body] = row[4]
+			}
+			for body, wantFilter := range wantFilters {
 				e := responseEvent(builder, answer.path, body)
 				for _, expression := range []string{row[4], missing} {
 					filter := subscriptionsapi.CreateSubscriptionsAPIFilters(zap.NewNop(),
