@@ -153,3 +153,17 @@ func TestStatusNamesTheRevisionThatIgnoresAWildcard(t *testing.T) {
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "whose path has *")
 	c.assertEqual("path", c.pollSettings("iris").Attributes[0].ResponseField, "results.*.flagged")
 }
+
+func TestConditionsReachRunningPods(t *testing.T) {
+	const withCondition = `spec: {logger: {sampling: {percent: "5", always: [durationms > 10000]}}}`
+	c := newClusterWithBoundServices(t, "iris")
+	c.patchBinding(bindingName, withCondition)
+	c.assertConvergeUpdatesNothing()
+	c.assertEqual("sampling.always", c.pollSettings("iris").Sampling.Always, []string{"durationms > 10000"})
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "True")
+
+	c.forgetSettingsVersion("iris", 2)
+	c.config.Agent.Image = upgradedImage
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/FieldsIgnored", "iris-00002", "ignore sampling.always")
+}

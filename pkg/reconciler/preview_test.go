@@ -224,7 +224,7 @@ func diffSettings(before, after map[string]*agentconfig.Settings) sets.Set[strin
 			"metadata": len(attributesB) > 0, "delivery.deadLetterSink": deadA != deadB && deadB != "",
 			"delivery": !reflect.DeepEqual(a.Delivery.Retry, b.Delivery.Retry), "maxPayloadBytes": a.MaxPayloadBytes != b.MaxPayloadBytes,
 			"streams": (a.Streams == agentconfig.StreamFrames) != (b.Streams == agentconfig.StreamFrames),
-			"mode":    a.Mode != b.Mode, "sampling": a.Sampling != b.Sampling,
+			"mode":    a.Mode != b.Mode, "sampling": !reflect.DeepEqual(a.Sampling, b.Sampling),
 			"paths": !sets.New(a.Paths...).Equal(sets.New(b.Paths...)),
 		} {
 			if differs {

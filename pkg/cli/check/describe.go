@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -29,6 +30,9 @@ func describeEvents(settings agentconfig.Settings) string {
 		}
 		if settings.Sampling.By != "" {
 			description += " by " + settings.Sampling.By
+		}
+		if count := len(settings.Sampling.Always); count > 0 {
+			description += ", and the matches of " + strutil.Count(count, "condition")
 		}
 	}
 	if settings.UsageEvents {

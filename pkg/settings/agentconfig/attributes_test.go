@@ -7,6 +7,7 @@ package agentconfig_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -40,11 +41,12 @@ func TestEarlierSidecarsSeeNothingOfNewSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	encoded := string(settings.Marshal())
-	if decoded, err := agentconfig.ParseSettings([]byte(encoded)); err != nil || decoded.Sampling != settings.Sampling {
+	if decoded, err := agentconfig.ParseSettings([]byte(encoded)); err != nil ||
+		!reflect.DeepEqual(decoded.Sampling, settings.Sampling) {
 		t.Errorf("got the sampling %+v and the error %v", decoded.Sampling, err)
 	}
 	earlier, err := agentconfig.ParseSettings([]byte(strings.NewReplacer("sources", "x", "samplingBySource", "y").Replace(encoded)))
-	if err != nil || len(earlier.Attributes) > 0 || earlier.Sampling != (agentconfig.Sampling{Percent: 5}) {
+	if err != nil || len(earlier.Attributes) > 0 || !reflect.DeepEqual(earlier.Sampling, agentconfig.Sampling{Percent: 5}) {
 		t.Errorf("got %+v and the error %v", earlier, err)
 	}
 

@@ -39,7 +39,7 @@ func TestPseudonymizedHeadersAreWithheld(t *testing.T) {
 		}
 
 		polled, err := agentconfig.ParseSettings(settings.Marshal())
-		if err != nil || len(settings.Attributes) != 4 || polled.Sampling != settings.Sampling {
+		if err != nil || len(settings.Attributes) != 4 || !reflect.DeepEqual(polled.Sampling, settings.Sampling) {
 			t.Errorf("by %s: got %+v and %v from %+v", by, polled, err, settings)
 		}
 		for _, want := range settings.Attributes {

@@ -78,7 +78,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"paylod:", `"paylod" (see https://`},
 		{"'-': secret", `unknown field "-"`},
 		{"<<: {Mode: secret}", `"Mode" (write mode)`},
-		{"sampling: {rate: secret}", `"sampling.rate" (write a map with any of by, of, percent)`},
+		{"sampling: {rate: secret}", `"sampling.rate" (write a map with any of always, by, of, percent)`},
 		{"delivery: {deadLetterSink: {URL: secret}}", `"delivery.deadLetterSink.URL" (write url)`},
 		{"sink: {url:http://user:secret@host}", `unknown field "sink.url:"`},
 		{"mode: secret\nPayload: None", `"Payload" (write payload)`},

@@ -19,7 +19,7 @@ import (
 // SettingsVersion identifies the fields that an agent of this release knows. A Revision records it, because the
 // controller cannot ask a sidecar. Raise it for a new field whose absence would change what users rely on, and add the
 // field to Settings.FieldsNewerThan.
-const SettingsVersion = 3
+const SettingsVersion = 4
 
 // KnowsPseudonyms reports whether an agent with that SettingsVersion knows redact.pseudonyms. Any other omits bodies at
 // that rule.
@@ -50,6 +50,9 @@ func (s Settings) FieldsNewerThan(version int) (fields []string) {
 	}
 	if s.IgnoresPseudonymizedField(version) {
 		fields = append(fields, "their pseudonyms, so they omit all bodies")
+	}
+	if version < 4 && len(s.Sampling.Always) > 0 {
+		fields = append(fields, "sampling.always")
 	}
 	return fields
 }

@@ -81,6 +81,9 @@ const (
 	Invalid Reason = "Invalid"
 	// PatternsTooLarge means that agents send no bodies, because the rules of all sources exceed a limit.
 	PatternsTooLarge Reason = "PatternsTooLarge"
+	// UnknownAttribute means that agents apply every field, but a condition names an attribute that it will not find.
+	// No status reports it, because another binding may add the attribute to some models.
+	UnknownAttribute Reason = "UnknownAttribute"
 	// SinkUnusable means that events cannot be delivered to the sink or the dead-letter sink.
 	SinkUnusable Reason = "SinkUnusable"
 )
@@ -113,6 +116,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	r.resolveDelivery()
 	r.resolveMetadata()
 	r.resolveSampling() // Needs the attributes from headers and fields.
+	r.checkConditions()
 	r.checkPseudonyms()
 	for field, err := range r.settings.ProfileConflicts() {
 		r.rejectError(Invalid, err, field)
@@ -219,7 +223,7 @@ func (r *resolver) resolveSampling() {
 		return
 	}
 
-	r.settings.Sampling = agentconfig.Sampling{Percent: percent, By: sampling.By}
+	r.settings.Sampling = agentconfig.Sampling{Percent: percent, By: sampling.By, Always: sampling.Always}
 	// The default has one form, so that equal settings compare equal.
 	if sampling.Of != agentconfig.SampleExchanges {
 		r.settings.Sampling.Of = sampling.Of

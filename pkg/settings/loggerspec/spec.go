@@ -191,6 +191,12 @@ type Sampling struct {
 	// +optional
 	// +kubebuilder:validation:Enum=Exchanges;Bodies
 	Of agentconfig.SamplingUnit `json:"of,omitempty"`
+	// Always lists up to 16 conditions in CloudEvents SQL, of up to 1 KiB each, such as "durationms > 10000". An exchange
+	// whose response or failure event matches any of them is logged as if it had been sampled. A condition that fails,
+	// as on a missing attribute, does not match. It cannot be used with the mode request or the profile kserve.
+	// +optional
+	// +listType=atomic
+	Always []string `json:"always,omitempty"`
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly

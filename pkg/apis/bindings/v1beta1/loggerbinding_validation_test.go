@@ -180,3 +180,21 @@ func TestNoUpdateChangesAnUnstatedEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestAdmissionOfConditions(t *testing.T) {
+	validate := func(always string) *apis.FieldError {
+		return loggerBinding(`logger: {metadataAnnotations: [team], sampling: {percent: "5", always: ` + always + "}}").
+			Validate(apis.WithinCreate(t.Context()))
+	}
+	if got := validate("[team = 'risk', durationms > 10000]"); got != nil {
+		t.Errorf("got %v, want no error and no warning", got)
+	}
+	const field = "spec.logger.sampling.always[1]"
+	if got := validate("[team = 'risk', durationms >]"); !strings.Contains(got.Filter(apis.ErrorLevel).Error(), field) {
+		t.Errorf("got %v, want an error for %s", got, field)
+	}
+	got := validate("[team = 'risk', teem = 'risk']")
+	if got.Filter(apis.ErrorLevel) != nil || !strings.Contains(got.Filter(apis.WarningLevel).Error(), field) {
+		t.Errorf("got %v, want only a warning for %s", got, field)
+	}
+}

@@ -122,17 +122,21 @@ func convertDelivery(delivery *DeliverySpec) *loggerspec.Delivery {
 	}
 }
 
-// ValidateAt validates the logger at the given field path. It reports the blocking problems that Resolve finds, and
-// checks what applies only in a cluster: the sink policy, the spool volume and the agent's resources. The errors have
-// absolute field paths.
+// ValidateAt validates the logger at the given field path. It reports the blocking problems that Resolve finds, warns
+// of the unknown attributes in conditions, and checks what applies only in a cluster: the sink policy, the spool volume
+// and the agent's resources. The errors have absolute field paths.
 func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadata.Object) *apis.FieldError {
 	clusterConfig := config.FromContextOrDefaults(ctx)
 
 	var errs *apis.FieldError
 	_, problems := s.Resolve(path, object, clusterConfig, agentconfig.Restrictions{}, loggerspec.Amendments{})
 	for _, problem := range problems {
-		if problem.Blocking {
-			errs = errs.Also(&apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy})
+		err := &apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy}
+		switch {
+		case problem.Blocking:
+			errs = errs.Also(err)
+		case problem.Reason == loggerspec.UnknownAttribute:
+			errs = errs.Also(err.At(apis.WarningLevel))
 		}
 	}
 
