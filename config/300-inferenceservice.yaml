@@ -1235,6 +1235,18 @@ spec:
                           sampling, except streams that clients stop. Default: every
                           exchange is logged.'
                         properties:
+                          always:
+                            description: Always lists up to 16 conditions in CloudEvents
+                              SQL, of up to 1 KiB each, such as "durationms > 10000".
+                              An exchange whose response or failure event matches
+                              any of them is logged as if it had been sampled. A condition
+                              that fails, as on a missing attribute, does not match.
+                              It cannot be used with the mode request or the profile
+                              kserve.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
                           by:
                             description: By names an attribute that comes from a request
                               header, such as sessionid, requestid or an entry of
@@ -3953,6 +3965,18 @@ spec:
                           sampling, except streams that clients stop. Default: every
                           exchange is logged.'
                         properties:
+                          always:
+                            description: Always lists up to 16 conditions in CloudEvents
+                              SQL, of up to 1 KiB each, such as "durationms > 10000".
+                              An exchange whose response or failure event matches
+                              any of them is logged as if it had been sampled. A condition
+                              that fails, as on a missing attribute, does not match.
+                              It cannot be used with the mode request or the profile
+                              kserve.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
                           by:
                             description: By names an attribute that comes from a request
                               header, such as sessionid, requestid or an entry of
@@ -6339,6 +6363,18 @@ spec:
                           sampling, except streams that clients stop. Default: every
                           exchange is logged.'
                         properties:
+                          always:
+                            description: Always lists up to 16 conditions in CloudEvents
+                              SQL, of up to 1 KiB each, such as "durationms > 10000".
+                              An exchange whose response or failure event matches
+                              any of them is logged as if it had been sampled. A condition
+                              that fails, as on a missing attribute, does not match.
+                              It cannot be used with the mode request or the profile
+                              kserve.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
                           by:
                             description: By names an attribute that comes from a request
                               header, such as sessionid, requestid or an entry of
