@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"sync"
 	"testing"
 )
@@ -64,8 +65,8 @@ func TestGateAfterSwitchAndRollback(t *testing.T) {
 		})
 		return requests
 	}
-	// expectWorse returns the number of the old Revision's requests that the gate has compared.
-	expectWorse := func(when string) (baselineRequests int, isSequential bool) {
+	// expectWorse returns who served in each phase.
+	expectWorse := func(when string) (phases []string) {
 		output, err := ns.runCLI("", "usage", "--by", "revision", "--since", "15m", "-o", "json",
 			"--compare="+oldRevision+","+slowRevision, "--fail-if-worse")
 		if exit, hasExited := errors.AsType[*exec.ExitError](err); !hasExited || exit.ExitCode() != 1 {
@@ -73,9 +74,8 @@ func TestGateAfterSwitchAndRollback(t *testing.T) {
 		}
 		var result struct {
 			Pairs []struct {
-				Verdict  string
-				Period   struct{ Sequential bool }
-				Measures []struct{ Baseline float64 }
+				Verdict string
+				Phases  []struct{ Served string }
 			}
 		}
 		if err := json.Unmarshal([]byte(output), &result); err != nil || len(result.Pairs) != 1 {
@@ -85,19 +85,28 @@ func TestGateAfterSwitchAndRollback(t *testing.T) {
 		if pair.Verdict != "worse" {
 			t.Fatalf("%s: got %s, want the verdict worse", when, output)
 		}
-		return int(pair.Measures[0].Baseline), pair.Period.Sequential
+		for _, phase := range pair.Phases {
+			phases = append(phases, phase.Served)
+		}
+		return phases
 	}
 
+	// The slow Revision needs some dozen requests in a row to show that it served alone, if a pod drained beside it.
 	serve(oldRevision, 60)
 	deploy("1s")
-	serve(slowRevision, 60)
+	serve(slowRevision, 120)
 	expectWorse("after the switch")
 	beforeRollback := serve(oldRevision, 0)
 
 	ns.kubectl("patch", model.kubectlName(), "--type=merge",
 		`--patch={"spec": {"traffic": [{"revisionName": "`+oldRevision+`", "percent": 100}]}}`)
-	want := serve(oldRevision, beforeRollback+60)
-	if got, isSequential := expectWorse("after the rollback"); got < want || !isSequential {
-		t.Errorf("got %d requests of %s and sequential = %t, want all %d and true", got, oldRevision, isSequential, want)
-	}
+	serve(oldRevision, beforeRollback+60)
+	// The gate ignores the requests that are younger than the old Revision's slowest answers.
+	ns.waitFor("the phase after the rollback", func() error {
+		phases := expectWorse("after the rollback")
+		if !slices.Contains(phases, "candidate") || phases[len(phases)-1] == "candidate" {
+			return fmt.Errorf("got the phases %q, want one of the slow Revision alone, and a later one", phases)
+		}
+		return nil
+	})
 }

@@ -61,7 +61,7 @@ func TestScreenshots(t *testing.T) {
 	b.saveScreenshot("usage.png", 1200, 1010)
 	b.navigate(demoURL + "/usage?service=finder")
 	clickAndWaitForLoad(b, `//a[normalize-space(.)="Compare Revisions"]`)
-	b.saveScreenshot("canary.png", 1200, 805)
+	b.saveScreenshot("canary.png", 1200, 1240)
 
 	b.navigate(startTeamUI(t, dev.binary, "support") + "/usage?since=30d")
 	b.saveScreenshot("team-ui.png", 1200, 700)

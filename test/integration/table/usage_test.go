@@ -45,6 +45,12 @@ func TestUsageAnswersInThreeClicks(t *testing.T) {
 	b.assertText(".pairs summary", "shop-00002", "worse")
 	follow("Usage", "shop-00002")
 	b.assertText(".pairs summary", "shop-00002", "worse")
+	b.assertText(".phases", "only the baseline", "both")
+	b.waitUntil(`document.querySelectorAll(".rollout canvas").length === 3`)
+	clickAndWaitForLoad(b, `//button[text()="Compare"]`)
+	b.assertText(".pairs form", "Show all pairs")
+	clickAndWaitForLoad(b, `//a[text()="both"]`)
+	b.assertText(".fields", "shop-00001", "shop-00002")
 
 	// A team keeps its color when it moves up, also in the list.
 	color := func(path, team string) string {

@@ -10,17 +10,21 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
+const (
+	// ageLookback is how long before the period the first request of a Revision is searched for.
+	ageLookback = 30 * 24 * time.Hour
+	// minHeadStart is how many requests show that one Revision came before another.
+	minHeadStart = 50
+)
+
 // matchSides gives each side of a scope but one a baseline. The values of a field other than revision have no age, so
 // their baseline is the busiest.
-func (c *Comparison) matchSides(ctx context.Context, querier table.Querier, s *scope) ([]match, error) {
-	var matches []match
+func (c *Comparison) matchSides(ctx context.Context, querier table.Querier, s *scope) (matches []match, err error) {
 	if c.Field != revisionField || len(s.sides) == 1 {
 		busiest := slices.MaxFunc(s.sides, func(a, b *Side) int { return cmp.Compare(a.whole.Requests, b.whole.Requests) })
 		for _, side := range s.sides {
@@ -34,65 +38,113 @@ func (c *Comparison) matchSides(ctx context.Context, querier table.Querier, s *s
 	if err := c.findSpans(ctx, querier, s.sides...); err != nil {
 		return nil, err
 	}
-	revisions := sortByAge(s.sides)
-	// The newest comes first, because that is the one being rolled out.
-	for i := len(revisions) - 1; i > 0; i-- {
-		baseline, err := chooseBaseline(ctx, querier, revisions[:i], revisions[i])
-		if err != nil {
-			return nil, fmt.Errorf("find the baseline of %q: %w", revisions[i].Value, err)
+	for _, side := range s.sides {
+		if side.firstLogged, err = c.findFirstRequest(ctx, querier, c.pastOf(s, side)); err != nil {
+			return nil, err
 		}
-		revisions[i].isEarlier = i < len(revisions)-1
-		baseline.isAncestor = baseline.isAncestor || revisions[i].isAncestor || !revisions[i].isEarlier
-		matches = append(matches, match{s, baseline, revisions[i]})
+	}
+	slices.SortStableFunc(s.sides, func(a, b *Side) int { return a.firstLogged.Compare(b.firstLogged) })
+	// The newest comes first, because that is the one being rolled out.
+	for i := len(s.sides) - 1; i > 0; i-- {
+		baseline, err := chooseBaseline(ctx, querier, s.sides[:i], s.sides[i])
+		if err != nil {
+			return nil, fmt.Errorf("find the baseline of %q: %w", s.sides[i].Value, err)
+		}
+		s.sides[i].isEarlier = i < len(s.sides)-1
+		matches = append(matches, match{s, baseline, s.sides[i]})
 	}
 	return matches, nil
 }
 
-// sortByAge returns Revisions with the oldest first: by Knative's numbers, or else by the first request in the period.
-func sortByAge(revisions []*Side) []*Side {
-	areNumbered := !slices.ContainsFunc(revisions, func(side *Side) bool { return revisionNumber(side.Value) == 0 })
-	return slices.SortedStableFunc(slices.Values(revisions), func(a, b *Side) int {
-		if areNumbered {
-			return cmp.Compare(revisionNumber(a.Value), revisionNumber(b.Value))
+// pastOf selects the requests of a Revision that show its age. Neither the start of the period nor a filter makes a
+// Revision new.
+func (c *Comparison) pastOf(s *scope, side *Side) table.Filter {
+	filter := table.Filter{Until: side.Filter.Until, Engine: side.Filter.Engine}.With(revisionField, side.Value)
+	if !side.Filter.Since.IsZero() {
+		filter.Since = side.Filter.Since.Add(-ageLookback)
+	}
+	for i, value := range s.values {
+		if slices.Contains(serviceFields, c.Report.By[i]) {
+			filter = filter.With(c.Report.By[i], value)
 		}
-		return a.firstRequest.Compare(b.firstRequest)
-	})
+	}
+	return filter
 }
 
-// chooseBaseline returns the oldest Revision that served beside the candidate as it began, or else the one that served
-// last before it. older is sorted by age.
+// chooseBaseline returns the older Revision that has the most requests beside the candidate or just before it.
 func chooseBaseline(ctx context.Context, querier table.Querier, older []*Side, candidate *Side) (*Side, error) {
-	times, err := requestTimes(ctx, querier, table.Query{Filter: candidate.Filter, OldestFirst: true, Limit: 200})
-	if err != nil || len(times) == 0 || len(older) == 1 {
-		return older[len(older)-1], err
+	if len(older) == 1 {
+		return older[0], nil
 	}
-	// The candidate's first and last requests may have come through its tag, while another Revision served.
-	began, middle := times[min(len(times)/2, minServedRequests-1)], times[len(times)/2]
-	query := table.Query{Filter: candidate.Filter.With(revisionField, ""), Projection: table.ShortColumns, Limit: 1000}
-	query.Filter.Until, query.Filter.Engine = middle.Add(time.Microsecond), table.EngineEmbedded
+	beside := candidate.Filter.With(revisionField, "")
 	for _, side := range older {
-		query.Filter.Where[revisionField] = append(query.Filter.Where[revisionField], side.Value)
+		beside.Where[revisionField] = append(beside.Where[revisionField], side.Value)
 	}
-	requests, most := map[string]int{}, 0
-	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+	before := table.Query{Filter: beside, Projection: table.ShortColumns, Limit: intervalRequests}
+	before.Filter.Until, before.Filter.Engine = candidate.firstRequest, table.EngineEmbedded
+	beside.Since, beside.Until = candidate.firstRequest, candidate.lastRequest.Add(time.Microsecond)
+
+	counts, err := table.CountBy(ctx, querier, beside, revisionField)
+	if err != nil {
+		return nil, err
+	}
+	requests := map[string]int{}
+	for _, group := range counts.Groups {
+		requests[group.Values[0]] = group.Exchanges
+	}
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, before), nil) {
 		if err != nil {
 			return nil, err
 		}
-		if most >= minServedRequests && x.Time.Time().Before(began) {
-			break
-		}
 		requests[x.Revision]++
-		most = max(most, requests[x.Revision])
 	}
-	if most == 0 {
-		return older[len(older)-1], nil
-	}
-	hasServed := func(side *Side) bool { return requests[side.Value] >= min(minServedRequests, (most+1)/2) }
-	return older[slices.IndexFunc(older, hasServed)], nil
+	return slices.MaxFunc(older, func(a, b *Side) int { return requests[a.Value] - requests[b.Value] }), nil
 }
 
-// revisionNumber returns the number at the end of a Revision's name, such as 2 for shop-00002, or else 0.
-func revisionNumber(name string) int {
-	number, _ := strconv.Atoi(name[strings.LastIndexByte(name, '-')+1:])
-	return number
+// Choice lists the values that can be compared within one service.
+type Choice struct {
+	// Scope is as in [Pair]. Service holds the conditions that select it, such as service=shop.
+	Scope   string
+	Service []string
+	Values  []string
+	// Baseline and Candidate are the latest rollout. Only [Comparison.SuggestNames] sets them, if their order is clear.
+	Baseline, Candidate string
+}
+
+// Choices returns the values of the compared field that have requests.
+func (c *Comparison) Choices() []Choice {
+	choices := make([]Choice, len(c.scopes))
+	for i, s := range c.scopes {
+		choices[i] = Choice{Scope: s.name(), Service: c.serviceConditions(s)}
+		for _, side := range s.sides {
+			choices[i].Values = append(choices[i].Values, side.Value)
+		}
+	}
+	return choices
+}
+
+// SuggestNames returns up to limit [Comparison.Choices] of a comparison without names. It omits the services with a
+// single value, unless there are no others.
+func (c *Comparison) SuggestNames(ctx context.Context, querier table.Querier, limit int) ([]Choice, error) {
+	var suggestions []Choice
+	for i, choice := range c.Choices() {
+		s := c.scopes[i]
+		if len(suggestions) == limit || (len(s.sides) == 1 && len(c.Pairs) > 0) {
+			continue
+		}
+		if len(s.matches) > 0 && c.Field == revisionField {
+			newest := s.matches[0]
+			past := c.pastOf(s, newest.baseline)
+			past.Until = newest.candidate.firstLogged
+			headStart, err := table.Count(ctx, querier, past)
+			if err != nil {
+				return nil, fmt.Errorf("count the requests before %q: %w", newest.candidate.Value, err)
+			}
+			if headStart.Exchanges >= minHeadStart {
+				choice.Baseline, choice.Candidate = newest.baseline.Value, newest.candidate.Value
+			}
+		}
+		suggestions = append(suggestions, choice)
+	}
+	return suggestions, nil
 }

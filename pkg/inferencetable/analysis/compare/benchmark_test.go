@@ -69,6 +69,7 @@ func BenchmarkErrorRates(b *testing.B) {
 		{"3 % fail", rollout{pause: 10, failureRate: 0.03}, false, 17},
 		{"30 % slower", rollout{pause: 10, slowdown: 1.3}, false, 7},
 		{"5 % hang, answers of 10 s", rollout{pause: 120, medianSeconds: 10, hangRate: 0.05}, false, 7},
+		{"5 % fail, shared outage of 30 s", rollout{pause: 250, outage: 100, failureRate: 0.05}, false, 2},
 	} {
 		simulated := &simulatedTable{rollout: row.rollout, random: rand.New(rand.NewPCG(1, uint64(seed)))}
 		var percents [3]float64
@@ -128,7 +129,7 @@ type simulatedTable struct {
 }
 
 func atSecond(second float64) time.Time {
-	return start.Add(time.Duration(second * float64(time.Second)))
+	return start.Add(time.Duration(second*1e6) * time.Microsecond)
 }
 
 // runJob simulates a new rollout, and returns the exit status of the Job's last pod.
@@ -185,45 +186,56 @@ func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[
 	}
 }
 
-// Aggregate always groups by the Revision and the outcome.
+// Aggregate always groups by the Revision and the outcome, and by the step if the query has one.
 func (s *simulatedTable) Aggregate(_ context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	var result table.Aggregation
 	if slices.ContainsFunc(query.GroupBy, table.IsScore) || len(query.Filter.Where["unsplit"]) > 0 {
 		return result, nil // No request has a score, and none is a WebSocket.
 	}
-	var sides [2]struct {
-		open, failed, succeeded int
-		durations               table.HistogramBuilder
-	}
-	for _, request := range s.during(query.Filter) {
-		switch side := &sides[request.revision]; {
-		case request.at+request.duration > s.now:
-			side.open++
-		case request.isFailed:
-			side.failed++
-		default:
-			side.succeeded++
-			side.durations.Add(int64(1000*request.duration), 1)
+	outcomes := [...]string{"", "true", "false"}
+	var values [2][len(outcomes)][]string
+	for revision, name := range revisionNames {
+		for outcome, failed := range outcomes {
+			for _, field := range query.GroupBy {
+				value := map[string]string{revisionField: name, "failed": failed}[field]
+				values[revision][outcome] = append(values[revision][outcome], value)
+			}
 		}
 	}
-	addGroup := func(revision, failed string, requests int, durations table.Histogram) {
-		if requests == 0 || !query.Filter.Admits(revisionField, revision) {
-			return
+	length, _ := time.ParseDuration(string(query.Step))
+	stepOf := func(request simulatedRequest) time.Time {
+		if query.Step == "" {
+			return start
 		}
-		group := table.Group{
-			Exchanges: requests, Weight: int64(requests),
-			Sums: make([]table.Sum, len(query.Sums)), Histograms: []table.Histogram{durations, nil},
-		}
-		values := map[string]string{revisionField: revision, "failed": failed}
-		for _, field := range query.GroupBy {
-			group.Values = append(group.Values, values[field])
-		}
-		result.Groups = append(result.Groups, group)
+		return atSecond(request.at).Truncate(length)
 	}
-	for i, revision := range revisionNames {
-		addGroup(revision, "", sides[i].open, nil)
-		addGroup(revision, "false", sides[i].succeeded, sides[i].durations.Take())
-		addGroup(revision, "true", sides[i].failed, nil)
+
+	var durations [2]table.HistogramBuilder
+	sums := make([]table.Sum, len(query.Sums))
+	for requests := s.during(query.Filter); len(requests) > 0; {
+		var counts [2][len(outcomes)]int
+		step, last := stepOf(requests[0]), 0.0
+		for ; len(requests) > 0 && stepOf(requests[0]).Equal(step); requests = requests[1:] {
+			request, outcome := requests[0], 0
+			if last = request.at; request.at+request.duration <= s.now {
+				if outcome = 1; !request.isFailed {
+					outcome = 2
+					durations[request.revision].Add(int64(1000*request.duration), 1)
+				}
+			}
+			counts[request.revision][outcome]++
+		}
+		for revision, name := range revisionNames {
+			histograms := []table.Histogram{durations[revision].Take(), nil} // Only the successes use them.
+			for outcome, count := range counts[revision] {
+				if count > 0 && query.Filter.Admits(revisionField, name) {
+					result.Groups = append(result.Groups, table.Group{
+						Values: values[revision][outcome], Exchanges: count, Weight: int64(count), Sums: sums, Histograms: histograms,
+						Start: table.NewTimestamp(step), Last: table.NewTimestamp(atSecond(last).Truncate(time.Second)),
+					})
+				}
+			}
+		}
 	}
 	return result, nil
 }

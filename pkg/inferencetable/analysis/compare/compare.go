@@ -7,16 +7,17 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -24,12 +25,13 @@ const (
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
 	maxListedServices  = 5
-	// minServedRequests is how many requests show that a Revision serves. Fewer may have come through its tag.
-	minServedRequests = 10
 	// maxSessionAge is how long before the period a session may have begun, and still be assumed to reach into it. The
 	// table does not know when a session ended.
 	maxSessionAge = 24 * time.Hour
 )
+
+// MaxTimelines is how many of the first pairs of a comparison keep their [Pair.Steps], which can take megabytes.
+const MaxTimelines = 10
 
 const emptyBodiesAdvice = "Requests with an empty body, such as health checks, are left out. " +
 	"If they are inferences, name their method or path in the filter, as in method=GET or path=/predict"
@@ -46,7 +48,8 @@ type Comparison struct {
 	// Report is the usage in the whole period of the query. Its warnings apply to the comparison.
 	Report *usage.Report
 
-	now time.Time
+	now    time.Time
+	scopes []*scope
 	// isNamed is true if the caller has named the baseline and the candidate, as names.
 	isNamed bool
 	names   [2]string
@@ -60,76 +63,16 @@ type Comparison struct {
 	sessions int
 }
 
-// Pair compares a candidate with its baseline, such as two Revisions of one service.
-type Pair struct {
-	// Scope names what both sides share, such as the service "default/shop". It is empty if those fields are all NULL.
-	Scope     string `json:"scope"`
-	Baseline  Side   `json:"baseline"`
-	Candidate Side   `json:"candidate"`
-	// Verdict is the first of worse, silent, too few requests, better and no difference that applies.
-	Verdict Verdict `json:"verdict"`
-	// Summary is the verdict as a sentence.
-	Summary string `json:"summary"`
-	// RuledOut is a sentence that lists the regressions that the data excludes. It is set only if the candidate passes.
-	RuledOut string `json:"ruled_out,omitempty"`
-	// Period is the time range that Measures covers.
-	Period   Period    `json:"period"`
-	Measures []Measure `json:"measures"`
-
-	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
-	service string
-	// silence describes the side that has stopped logging requests. It is nil if neither has, or the verdict is Worse.
-	silence *silence
-	// doubt says why the candidate cannot pass: it stopped or failed after its baseline. The verdict stands, because
-	// the service may only be idle, or have an outage that the baseline would have shared.
-	doubt string
-	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
-	mayBeChance bool
-	// omitsLater is true if the candidate went on after the period, which ended with the baseline's last request.
-	omitsLater bool
-	// isPast is true for an earlier rollout that was rolled back, or was finished and not worse. The gate ignores it.
-	isPast bool
-}
-
-// LacksSide reports whether one of the two values has logged no request, not even in the day before the period.
-func (p Pair) LacksSide() bool {
-	return p.silence == nil && min(p.Baseline.whole.Logged, p.Candidate.whole.Logged) == 0
-}
-
-// Label returns the verdict of the pair or of one of its measures for a user. It names what a pass does not cover.
-func (p Pair) Label(verdict Verdict) string {
-	if p.omitsLater && (verdict == NoDifference || verdict == Better) {
-		return string(verdict) + " while both served"
-	}
-	return string(verdict)
-}
-
-// Side is the baseline or the candidate of a [Pair].
-type Side struct {
-	Value string
-	// Filter selects the requests that were evaluated.
-	Filter table.Filter
-
-	// whole holds this side's totals over the query's full time range, and compared the baseline's in the Period.
-	whole    usage.Totals
-	compared *sample
-	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
-	firstRequest, lastRequest time.Time
-	// strays counts the requests after lastRequest that [Comparison.trimStrays] has left out.
-	strays int
-	// isEarlier is true if a newer Revision has requests. isAncestor is true if the newest one's baselines lead here.
-	isEarlier, isAncestor bool
-}
-
-// MarshalText encodes a Side as just its Value, such as the name of a Revision.
-func (s Side) MarshalText() ([]byte, error) {
-	return []byte(s.Value), nil
-}
-
-// scope groups the sides that differ only in the compared field. sides is sorted by that field, and excludes NULL.
+// scope groups the sides that differ only in the compared field, and excludes NULL. sides is sorted by that field, or
+// by age once [Comparison.matchSides] has paired Revisions.
 type scope struct {
-	values []string
-	sides  []*Side
+	values  []string
+	sides   []*Side
+	matches []match
+}
+
+func (s *scope) name() string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(s.values), func(value string) bool { return value == "" }), "/")
 }
 
 // match is a pair that has yet to be evaluated.
@@ -140,9 +83,8 @@ type match struct {
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
-// Revision with the oldest one that served beside it, or else with the one it replaced, and each value of another
-// field with the one that has the most requests.
-// Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
+// Revision with the busiest earlier one that served beside it or just before it, and each value of another field with
+// the one that has the most requests. The requests that a replay or a judge has sent are left out.
 // Requests with an empty body count only if the filter selects a method or a path.
 // The error matches [table.ErrInvalid] for a bad query.
 func New(
@@ -173,52 +115,29 @@ func New(
 		return nil, err
 	}
 
-	var matches []match
-	for _, s := range c.scopes() {
-		var found []match
+	c.scopes = c.groupRows()
+	pairsByService := map[string]int{}
+	service := func(s *scope) string { return fmt.Sprintf("%q", c.serviceConditions(s)) }
+	for _, s := range c.scopes {
 		if isNamed {
-			found = c.matchNamed(s, baseline, candidate)
-		} else if found, err = c.matchSides(ctx, querier, s); err != nil {
+			s.matches = c.matchNamed(s, baseline, candidate)
+		} else if s.matches, err = c.matchSides(ctx, querier, s); err != nil {
 			return nil, err
 		}
-		if len(found) == 0 {
+		if len(s.matches) == 0 {
 			c.unpaired++
 		}
-		matches = append(matches, found...)
+		pairsByService[service(s)] += len(s.matches)
 	}
-	pairsByService := map[string]int{}
-	for _, m := range matches {
-		pairsByService[c.serviceConditions(m.scope.values)]++
-	}
-	for _, m := range matches {
-		pair, err := c.newPair(ctx, querier, m, pairsByService[c.serviceConditions(m.scope.values)], len(matches))
-		if err != nil {
-			return nil, err
-		}
-		if m.candidate.isAncestor && pair.Verdict != Worse {
-			// If its baseline came back, the newest Revision was judged against one that has been rolled back.
-			later := table.Query{Filter: m.baseline.Filter, Limit: minServedRequests}
-			later.Filter.Since = pair.Candidate.lastRequest
-			times, err := requestTimes(ctx, querier, later)
+	for _, s := range c.scopes {
+		for _, m := range s.matches {
+			pair, err := c.newPair(ctx, querier, m, pairsByService[service(s)])
 			if err != nil {
 				return nil, err
 			}
-			if pair.isPast = len(times) < minServedRequests; pair.isPast {
-				pair.Summary += " The gate ignores this, because a later rollout began from it."
-			}
-		} else if m.candidate.isEarlier && !m.candidate.isAncestor {
-			latest := slices.MaxFunc(m.scope.sides, func(a, b *Side) int { return a.lastRequest.Compare(b.lastRequest) })
-			stop, err := c.findStop(ctx, querier, m.candidate, latest.lastRequest)
-			if err != nil {
-				return nil, err
-			}
-			if pair.isPast = stop != nil; pair.isPast {
-				pair.Summary += fmt.Sprintf(" The gate ignores this, because %q no longer serves.", m.candidate.Value)
-			}
+			c.insert(pair)
 		}
-		c.Pairs = append(c.Pairs, pair)
 	}
-	slices.SortStableFunc(c.Pairs, comparePairs)
 
 	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
 	if lacksSide && !namesRoute {
@@ -233,7 +152,15 @@ func New(
 	return c, nil
 }
 
-// comparePairs puts the pair first that decides the gate.
+// insert keeps c.Pairs sorted, and frees the steps of a pair that is no longer among the first.
+func (c *Comparison) insert(pair Pair) {
+	i := sort.Search(len(c.Pairs), func(i int) bool { return comparePairs(c.Pairs[i], pair) > 0 })
+	if c.Pairs = slices.Insert(c.Pairs, i, pair); len(c.Pairs) > MaxTimelines {
+		c.Pairs[max(i, MaxTimelines)].steps = nil
+	}
+}
+
+// comparePairs puts the pair first that needs attention.
 func comparePairs(a, b Pair) int {
 	switch {
 	case a.isPast == b.isPast:
@@ -279,8 +206,8 @@ func withServiceFields(by []string) []string {
 	return append(fields, compared)
 }
 
-// scopes groups the report's rows by all fields except the compared field.
-func (c *Comparison) scopes() []*scope {
+// groupRows groups the report's rows by all fields except the compared field.
+func (c *Comparison) groupRows() []*scope {
 	var scopes []*scope
 	var current *scope
 	last := len(c.Report.By) - 1
@@ -320,83 +247,39 @@ func (c *Comparison) matchNamed(s *scope, baseline, candidate string) []match {
 
 // newPair compares the baseline and the candidate of m. The verdict is corrected only for the servicePairs of its own
 // service, so that it does not depend on which other services the filter selects.
-func (c *Comparison) newPair(
-	ctx context.Context, querier table.Querier, m match, servicePairs, allPairs int,
-) (Pair, error) {
+func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, servicePairs int) (Pair, error) {
 	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
 		return Pair{}, err
 	}
-	m, err := c.trimStrays(ctx, querier, m)
+	t, err := c.readTimeline(ctx, querier, m)
 	if err != nil {
 		return Pair{}, err
 	}
-	evaluateIn := func(period Period) (Pair, error) {
-		isNull := func(value string) bool { return value == "" }
-		pair := Pair{
-			Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope.values), isNull), "/"),
-			Baseline:  m.baseline.during(period),
-			Candidate: m.candidate.during(period),
-			Period:    period,
-			service:   c.serviceConditions(m.scope.values),
-		}
-		baseline, candidate, err := c.readSamples(ctx, querier, m, period)
-		if err != nil {
-			return Pair{}, err
-		}
-		pair.Verdict, pair.Measures = evaluate(baseline, candidate, servicePairs)
-		if pair.Verdict == Worse && allPairs > servicePairs {
-			amongAll, _ := evaluate(baseline, candidate, allPairs)
-			pair.mayBeChance = amongAll != Worse
-		}
-		if pair.Verdict != Worse && period.IsSequential {
-			pair.Verdict = TooFewRequests
-		}
-		pair.Baseline.compared = baseline
-		if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
-			c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate)
-		}
-		return pair, err
+	d := decide(t, servicePairs)
+	pair := Pair{
+		Scope: m.scope.name(), Baseline: *m.baseline, Candidate: *m.candidate, Verdict: d.verdict,
+		MoreRequests: d.moreRequests, Measures: d.measures, Phases: d.phases,
+		service: c.serviceConditions(m.scope), steps: t.steps,
 	}
-	pair, err := evaluateIn(c.choosePeriod(m))
-	if err != nil {
-		return Pair{}, err
+	settled := t.settled.In(c.Report.Zone())
+	before := cmp.Or(d.compared[baselineSide].period(), Period{Since: settled, Until: settled})
+	after := cmp.Or(d.compared[candidateSide].period(), before)
+	pair.Baseline.Filter.Since, pair.Baseline.Filter.Until = before.Since, before.Until
+	pair.Candidate.Filter.Since, pair.Candidate.Filter.Until = after.Since, after.Until
+	pair.Period = Period{
+		Since: earliest(before.Since, after.Since), Until: latest(before.Until, after.Until),
+		IsSequential: d.isSequential, hasOutage: d.hasOutage,
 	}
-	isSwitch, err := c.isSwitch(ctx, querier, m, &pair)
-	if err != nil {
-		return Pair{}, err
+
+	if newest := m.scope.sides[len(m.scope.sides)-1]; m.candidate.isEarlier {
+		pair.isPast = d.verdict != Worse || m.candidate.lastRequest.Before(newest.firstRequest)
+		d.isQuiet = false // Its successor has the traffic.
 	}
-	if pair.Verdict != Worse && !isSwitch {
-		if err := c.checkSilence(ctx, querier, m, &pair); err != nil {
-			return Pair{}, err
-		}
-		// However few requests a candidate has had, it had them alone if the baseline paused meanwhile.
-		isSwitch = pair.Verdict == Silent && pair.Baseline.compared.totals.Logged == 0 &&
-			min(m.baseline.whole.Logged, m.candidate.whole.Logged) > 0
+	c.explain(&pair, d)
+	if !c.hasUnknownAPI && d.compared[candidateSide].count(ofCandidate) > 0 {
+		c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate)
 	}
-	// A baseline with a small share has too few requests in the common period to show even a total failure.
-	all := pair.Candidate.whole
-	failsAll := all.Failures >= minServedRequests && all.Failures == all.Requests-all.Cancelled-all.WithoutResponse
-	isBroken := failsAll && pair.Baseline.compared.totals.Failures == 0
-	if isSwitch || (isBroken && pair.Verdict != Worse && pair.Baseline.whole.Logged > 0) {
-		whole, err := evaluateIn(c.wholePeriod(m))
-		if err != nil {
-			return Pair{}, err
-		}
-		// An earlier outage of the baseline must not excuse what the common period has shown.
-		if whole.Verdict == Worse || (isSwitch && pair.Verdict != Worse) {
-			pair = whole
-		}
-	}
-	pair.Summary = c.summarize(pair)
-	if err := c.checkPromotion(ctx, querier, m, &pair); err != nil {
-		return Pair{}, err
-	}
-	if pair.doubt != "" {
-		pair.Summary += " " + pair.doubt + "."
-	} else if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
-		pair.RuledOut = pair.describeTolerances()
-	}
-	return pair, nil
+	return pair, err
 }
 
 // servesUnknownAPI reports whether the latest success at one of the busiest paths belongs to an API without a decoder.
@@ -427,39 +310,12 @@ func servesUnknownAPI(ctx context.Context, querier table.Querier, side Side) (bo
 	return false, nil
 }
 
-// evaluate compares two samples on each measure. It returns the most serious verdict, and all measures.
-func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
-	// Bonferroni's correction keeps the false alarm rate from growing with the number of pairs.
-	strictness := float64(pairs)
-	if min(baseline.totals.Logged, candidate.totals.Logged) < plannedRequests {
-		strictness *= earlyStrictness
-	}
-	verdict := NoDifference
-	var results []Measure
-	for _, m := range measures {
-		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
-		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
-		if m.isCount {
-			measure = measure.asCount(baseline.totals, candidate.totals)
-		}
-		if m.evaluate != nil {
-			measure.Verdict = m.evaluate(baseline, candidate, strictness)
-		}
-		if measure.Verdict != "" {
-			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)
-		}
-		results = append(results, measure)
-	}
-	return verdict, append(results, scoreMeasures(baseline.totals, candidate.totals)...)
-}
-
-// serviceConditions returns the conditions that select a scope's service, such as "namespace=prod service=shop".
-func (c *Comparison) serviceConditions(scope []string) string {
-	var conditions []string
-	for i, value := range scope {
+// serviceConditions returns the conditions that select a scope's service, such as namespace=prod and service=shop.
+func (c *Comparison) serviceConditions(s *scope) (conditions []string) {
+	for i, value := range s.values {
 		if field := c.Report.By[i]; value != "" && slices.Contains(serviceFields, field) {
-			conditions = append(conditions, strutil.ShellWord(field+"="+value))
+			conditions = append(conditions, field+"="+value)
 		}
 	}
-	return strings.Join(conditions, " ")
+	return conditions
 }

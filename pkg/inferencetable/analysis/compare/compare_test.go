@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"math"
@@ -79,6 +80,12 @@ func simulate(r *rand.Rand, periods ...traffic) *sample {
 	return s
 }
 
+func judgeSamples(baseline, candidate *sample) Verdict {
+	both := samples{baseline, candidate}
+	verdict, _ := evaluate(both, both, both.rigor(1))
+	return verdict
+}
+
 func TestSimulatedComparisons(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
@@ -128,8 +135,7 @@ func TestSimulatedComparisons(t *testing.T) {
 		r := rand.New(rand.NewPCG(1, 2))
 		verdicts := map[Verdict]int{}
 		for range 1000 {
-			verdict, _ := evaluate(simulate(r, test.baseline...), simulate(r, test.candidate...), 1)
-			verdicts[verdict]++
+			verdicts[judgeSamples(simulate(r, test.baseline...), simulate(r, test.candidate...))]++
 		}
 		t.Logf("%s: %v", name, verdicts)
 		if got := verdicts[test.verdict]; got < test.least || got > test.most {
@@ -149,7 +155,7 @@ func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
 		Worse:        {{1e6, 0.015, narrow, 0}, {1e6, 0.01, latency(narrow).times(1.15), 0}},
 	} {
 		for i, candidate := range candidates {
-			if got, _ := evaluate(baseline, simulate(r, candidate), 1); got != want {
+			if got := judgeSamples(baseline, simulate(r, candidate)); got != want {
 				t.Errorf("candidate %d: got %q, want %q", i, got, want)
 			}
 		}
@@ -172,18 +178,11 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 	if err != nil {
 		return table.Aggregation{}, err
 	}
-	// A Revision repeats one row thousands of times, so each run is matched once.
-	var matches rowset.Rows
-	isMatch := false
-	for i, x := range q.rows {
-		if i == 0 || x != q.rows[i-1] {
-			isMatch = matcher.Matches(x)
-		}
-		if isMatch {
-			matches = append(matches, x)
-		}
+	matches, err := matcher.Select(ctx, q.rows, rowset.AllRows(q.rows))
+	if err != nil {
+		return table.Aggregation{}, err
 	}
-	partial, err := aggregator.Aggregate(ctx, matches, rowset.AllRows(matches))
+	partial, err := aggregator.Aggregate(ctx, q.rows, matches)
 	if err != nil {
 		return table.Aggregation{}, err
 	}
@@ -196,23 +195,29 @@ func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2
 	return query.NewExecutor(querytest.RowsSource(q.rows)).Select(ctx, selection)
 }
 
-// revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
+// revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response. Each
+// kind is spread evenly over the first 100 seconds.
 func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) rowset.Rows {
 	base := table.Exchange{Namespace: "ns", Service: name[:strings.Index(name, "-")], Revision: name}
-	base.Time = table.NewTimestamp(start)
 	success, failure := base, base
 	success.Failed, success.DurationMS = new(false), new(int64(0))
 	failure.Failed = new(true)
 	for _, change := range changes {
 		change(&success)
 	}
-	return slices.Concat(slices.Repeat(rowset.Rows{&success}, succeeded), slices.Repeat(rowset.Rows{&failure}, failed),
-		slices.Repeat(rowset.Rows{&base}, unanswered))
+	spread := func(x table.Exchange, count int) (rows rowset.Rows) {
+		for i := range count {
+			x.Time = table.NewTimestamp(start.Add(time.Duration(2*i+1) * 50 * time.Second / time.Duration(count)))
+			rows = append(rows, new(x))
+		}
+		return rows
+	}
+	return slices.Concat(spread(success, succeeded), spread(failure, failed), spread(base, unanswered))
 }
 
 func TestGate(t *testing.T) {
 	const pass, worse, unknown = "pass", "worse", "unknown"
-	stable := slices.Concat(steady("shop-1", 1, -1, 0), revision("shop-1", 990, 10, 0))
+	stable := revision("shop-1", 990, 10, 0)
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	transformer := func(x *table.Exchange) { x.Component = "transformer" }
 	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
@@ -220,8 +225,8 @@ func TestGate(t *testing.T) {
 	finished, auxiliary := status(table.InferenceFinished), status(table.InferenceAuxiliary)
 	chats := func(change func(*table.Exchange)) rowset.Rows {
 		streamed := func(x *table.Exchange) { x.FirstTokenMS = new(int64(100)) }
-		return slices.Concat(revision("chat-1", 200, 0, 0, finished, streamed),
-			revision("chat-2", 200, 0, 0, finished, streamed, change))
+		return slices.Concat(revision("shop-1", 200, 0, 0, finished, streamed),
+			revision("shop-2", 200, 0, 0, finished, streamed, change))
 	}
 	var others rowset.Rows
 	for i := range 30 {
@@ -229,51 +234,42 @@ func TestGate(t *testing.T) {
 		others = slices.Concat(others, revision(name+"-1", 200, 0, 0), revision(name+"-2", 200, 0, 0))
 	}
 	tests := map[string]struct {
-		rows                rowset.Rows
-		baseline, candidate string
-		isUnreadable        bool
-		want                string
+		rows         rowset.Rows
+		candidate    string
+		isUnreadable bool
+		want         string
 	}{
-		"equal":                    {rows: revision("shop-2", 198, 2, 0), want: pass},
-		"better":                   {rows: revision("shop-2", 900, 0, 0), want: pass},
-		"a few in flight":          {rows: revision("shop-2", 495, 5, 2), want: pass},
-		"slower":                   {rows: revision("shop-2", 200, 0, 0, slow), want: worse},
-		"only fails":               {rows: revision("shop-2", 0, 5, 0), want: worse},
-		"only hangs":               {rows: revision("shop-2", 0, 0, 200), want: unknown},
-		"often hangs":              {rows: revision("shop-2", 400, 4, 40), want: unknown},
-		"may fail thrice as often": {rows: revision("shop-2", 294, 6, 0), want: unknown},
-		"suspicious, but early":    {rows: revision("shop-2", 484, 15, 0), want: unknown},
-		"few requests":             {rows: revision("shop-2", 30, 0, 0), want: unknown},
-		"few logged requests":      {rows: revision("shop-2", 5, 0, 0, sampled), want: unknown},
-		"failures are not sampled": {rows: revision("shop-2", 50, 50, 0, sampled), want: pass},
-		"one Revision":             {want: unknown},
-		"another service":          {rows: revision("cart-2", 200, 0, 0), want: unknown},
-		"another component":        {rows: revision("shop-2", 200, 0, 0, slow, transformer), want: unknown},
-		"unreadable":               {rows: revision("shop-2", 198, 2, 0), isUnreadable: true, want: unknown},
-		"suspicious alone":         {rows: revision("shop-2", 485, 15, 0), want: worse},
-		"suspicious among many":    {rows: slices.Concat(others, revision("shop-2", 485, 15, 0)), want: unknown},
-		"bad among many":           {rows: slices.Concat(others, revision("shop-2", 450, 50, 0)), want: worse},
-		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: worse},
-		"worse and busier, with a name that sorts first": {rows: revision("shop--new", 1800, 200, 0), want: worse},
-		"better, and perhaps older":                      {rows: revision("shop-blue", 1800, 0, 0), want: unknown},
-		"equal answers":                                  {rows: chats(finished), want: pass},
-		"cut-off answers":                                {rows: chats(status(table.InferenceCutOff)), want: worse},
-		"empty answers":                                  {rows: chats(status(table.InferenceEmpty)), want: worse},
-		"later first token":                              {rows: chats(func(x *table.Exchange) { x.FirstTokenMS = new(int64(800)) }), want: worse},
+		"equal":                               {rows: revision("shop-2", 198, 2, 0), want: pass},
+		"better":                              {rows: revision("shop-2", 900, 0, 0), want: pass},
+		"a few in flight":                     {rows: revision("shop-2", 495, 5, 2), want: pass},
+		"slower":                              {rows: revision("shop-2", 200, 0, 0, slow), want: worse},
+		"only fails":                          {rows: revision("shop-2", 0, 5, 0), want: worse},
+		"only hangs":                          {rows: revision("shop-2", 0, 0, 200), want: unknown},
+		"often hangs":                         {rows: revision("shop-2", 400, 4, 40), want: unknown},
+		"may fail thrice as often":            {rows: revision("shop-2", 294, 6, 0), want: unknown},
+		"suspicious, but early":               {rows: revision("shop-2", 484, 15, 0), want: unknown},
+		"few requests":                        {rows: revision("shop-2", 30, 0, 0), want: unknown},
+		"few logged requests":                 {rows: revision("shop-2", 5, 0, 0, sampled), want: unknown},
+		"failures are not sampled":            {rows: revision("shop-2", 50, 50, 0, sampled), want: pass},
+		"one Revision":                        {want: unknown},
+		"another service":                     {rows: revision("cart-2", 200, 0, 0), want: unknown},
+		"another component":                   {rows: revision("shop-2", 200, 0, 0, slow, transformer), want: unknown},
+		"unreadable":                          {rows: revision("shop-2", 198, 2, 0), isUnreadable: true, want: unknown},
+		"suspicious alone":                    {rows: revision("shop-2", 485, 15, 0), want: worse},
+		"worse and busier":                    {rows: revision("shop-2", 1800, 200, 0), want: worse},
+		"worse, with a name that sorts first": {rows: revision("shop--new", 1800, 200, 0), candidate: "shop--new", want: worse},
+		"equal answers":                       {rows: chats(finished), want: pass},
+		"cut-off answers":                     {rows: chats(status(table.InferenceCutOff)), want: worse},
+		"empty answers":                       {rows: chats(status(table.InferenceEmpty)), want: worse},
+		"later first token":                   {rows: chats(func(x *table.Exchange) { x.FirstTokenMS = new(int64(800)) }), want: worse},
 		"slow auxiliary calls": {
 			rows: slices.Concat(revision("shop-2", 198, 2, 0), revision("shop-2", 200, 0, 0, slow, auxiliary)), want: pass,
 		},
-		"worse than a better predecessor": {
-			rows: slices.Concat(revision("shop-2", 900, 0, 0), revision("shop-3", 495, 5, 0)), want: unknown,
-		},
-		"worse, busier and named": {
-			rows: revision("shop-2", 1800, 200, 0), baseline: "shop-1", candidate: "shop-2", want: worse,
-		},
 		"named, but not logged": {
-			rows: revision("shop-2", 198, 2, 0), baseline: "shop-1", candidate: "shop-3", want: unknown,
+			rows: revision("shop-2", 198, 2, 0), candidate: "shop-3", want: unknown,
 		},
 		"named among many": {
-			rows: slices.Concat(others, revision("shop-2", 198, 2, 0)), baseline: "shop-1", candidate: "shop-2", want: pass,
+			rows: slices.Concat(others, revision("shop-2", 198, 2, 0)), want: pass,
 		},
 	}
 	for name, test := range tests {
@@ -281,7 +277,8 @@ func TestGate(t *testing.T) {
 		if test.isUnreadable {
 			querier.unreadable = []*table.UnreadableError{{}}
 		}
-		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, test.baseline, test.candidate, now)
+		query := usage.Query{By: []string{"revision"}}
+		c, err := New(t.Context(), querier, query, "shop-1", cmp.Or(test.candidate, "shop-2"), now)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -335,7 +332,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"both go on": {[]rowset.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died": {
 			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
-			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while the others have logged 600`,
+			`"shop-2" has logged 0 of the service's latest 40 requests, and none since 2026-11-02 12:04:59 UTC`,
 		},
 		"the baseline has stopped": {[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died after the baseline": {
@@ -348,31 +345,31 @@ func TestGateNeedsBothSides(t *testing.T) {
 			[]rowset.Rows{steady("shop-1", 200, 0, 600), steady("shop-2", 200, 0, 600), steady("shop-2", 45, 600, 842)}, pass,
 		},
 		"the baseline has stopped too soon": {
-			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "did not run at the same time",
+			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "split the traffic",
 		},
 		"the baseline has stopped before the period": {
 			[]rowset.Rows{steady("shop-1", 30, -60, -30), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
 		},
 		"a third Revision has replaced both": {
 			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 500, 0, 500), steady("shop-3", 400, 500, 900)},
-			`"shop-2" has logged no request since`,
+			`"shop-2" has logged 0 of`,
 		},
 		"a third Revision serves too": {[]rowset.Rows{old, steady("shop-2", 899, 0, 899), steady("shop-3", 400, 500, 900)}, pass},
 		"the canary has died before the period": {
 			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02 11:58:59 UTC`,
 		},
-		"the canary has died a day before":  {[]rowset.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
-		"the canary has died even earlier":  {[]rowset.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
-		"half of 39 requests is too little": {[]rowset.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
-		"half of 40 requests is enough":     {[]rowset.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
-		"a small canary pauses":             {[]rowset.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
-		"a late canary has died":            {[]rowset.Rows{old, steady("shop-2", 200, 750, 850)}, "no request since"},
-		"a sampled canary pauses":           {[]rowset.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
+		"the canary has died a day before": {[]rowset.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
+		"the canary has died even earlier": {[]rowset.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
+		"3 of 20 expected requests":        {[]rowset.Rows{old, steady("shop-2", 865, 0, 865)}, pass},
+		"2 of 20 expected requests":        {[]rowset.Rows{old, steady("shop-2", 864, 0, 864)}, "has logged 2 of"},
+		"a small canary pauses":            {[]rowset.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
+		"a late canary has died":           {[]rowset.Rows{old, steady("shop-2", 200, 750, 850)}, "has logged 0 of"},
+		"a sampled canary pauses":          {[]rowset.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
 		"the canary's events are late": {
-			[]rowset.Rows{steady("shop-1", 1000, 0, 10), steady("shop-2", 700, 0, 7)}, pass,
+			[]rowset.Rows{steady("shop-1", 2000, 0, 20), steady("shop-2", 1700, 0, 17)}, pass,
 		},
 		"worse, and then silent":      {[]rowset.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
-		"one request":                 {[]rowset.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
+		"one request":                 {[]rowset.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for about 500 more"},
 		"the canary has never logged": {[]rowset.Rows{old}, "no request yet"},
 		"the baseline has no sidecar": {[]rowset.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
 		"an earlier outage excuses nothing": {
@@ -392,10 +389,10 @@ func TestGateNeedsBothSides(t *testing.T) {
 		},
 		"overdue requests": {
 			[]rowset.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 20, 600, 870, open)},
-			"wait for more",
+			"check why responses or durations are missing",
 		},
 		"younger than an answer": {
-			[]rowset.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait for more",
+			[]rowset.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait until the requests have had time",
 		},
 		"only replayed requests": {
 			[]rowset.Rows{old, steady("shop-2", 900, 0, 900, replayed)}, "no request yet",
@@ -432,57 +429,6 @@ func TestGateNeedsBothSides(t *testing.T) {
 	}
 }
 
-func TestIdleServiceRetiresNoCanary(t *testing.T) {
-	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
-	rows := slices.Concat(steady("a-1", 900, 0, 9), steady("a-2", 300, 0, 3, slow), steady("a-3", 600, 3, 9))
-	if isWorse, err := compareRevisions(t, rows, "", "").Gate(); !isWorse {
-		t.Errorf("got the error %v, want a-2 to be worse, because its events may only be late", err)
-	}
-}
-
-func TestRollbackBeyondTheBaselineDoesNotPass(t *testing.T) {
-	failed := func(x *table.Exchange) { x.Failed = new(true) }
-	split := slices.Concat(steady("a-2", 600, 100, 700), steady("a-3", 400, 300, 700))
-	for name, test := range map[string]struct {
-		rows   rowset.Rows
-		passes bool
-	}{
-		"the canary stops too": {rows: slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 400, 700, 900))},
-		"the canary goes on, and fails": {
-			rows: slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 200, 700, 900), steady("a-3", 200, 700, 900, failed)),
-		},
-		"only the tag of the oldest is used": {
-			slices.Concat(steady("a-1", 100, 0, 100), steady("a-1", 3, 750, 900), steady("a-3", 400, 700, 900)), true,
-		},
-	} {
-		isWorse, err := compareRevisions(t, slices.Concat(split, test.rows), "", "").Gate()
-		if passes := !isWorse && err == nil; passes != test.passes {
-			t.Errorf("%s: got worse = %t and the error %v", name, isWorse, err)
-		}
-	}
-}
-
-func TestGateIgnoresOnlyACanaryThatHasStopped(t *testing.T) {
-	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
-	for name, test := range map[string]struct {
-		rows    rowset.Rows
-		isWorse bool
-	}{
-		"withdrawn":           {rows: steady("a-2", 300, 0, 300, slow)},
-		"tested by its tag":   {rows: slices.Concat(steady("a-2", 300, 0, 300, slow), steady("a-2", 8, 330, 900, slow))},
-		"still serves":        {steady("a-2", 300, 0, 900, slow), true},
-		"has a small share":   {steady("a-2", 22, 0, 880, slow), true},
-		"its events are late": {steady("a-2", 3000, 862, 892, slow), true},
-	} {
-		c := compareRevisions(t, slices.Concat(steady("a-1", 900, 0, 900), test.rows, steady("a-3", 400, 500, 900)), "", "")
-		isWorse, err := c.Gate()
-		isShown := slices.ContainsFunc(c.Pairs, func(p Pair) bool { return p.Candidate.Value == "a-2" && p.Verdict == Worse })
-		if isWorse != test.isWorse || err != nil || !isShown {
-			t.Errorf("%s: got worse = %t, shown = %t and the error %v", name, isWorse, isShown, err)
-		}
-	}
-}
-
 // countingQuerier counts the passes over a table, each of which can read a distant bucket.
 type countingQuerier struct {
 	rowQuerier
@@ -501,8 +447,8 @@ func TestPairDescribesItsPeriod(t *testing.T) {
 		until, wantUntil time.Time
 		wantRequests     int
 	}{
-		{time.Time{}, now.Add(-50 * time.Millisecond), 300},
-		{now.Add(-time.Minute), now.Add(-time.Minute), 240},
+		{time.Time{}, now.Add(-time.Second + time.Microsecond), 299},
+		{now.Add(-time.Minute), now.Add(-61*time.Second + time.Microsecond), 239},
 	} {
 		querier := &countingQuerier{rowQuerier: rowQuerier{rows: rows}}
 		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Until: test.until}}
@@ -510,12 +456,12 @@ func TestPairDescribesItsPeriod(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if querier.passes != 5 {
-			t.Errorf("got %d passes, want one each for the names of scores, the report, the sessions, the pair and its paths",
-				querier.passes)
+		// One each is for the names of scores, the report, the sessions and the paths. The others cover the period once.
+		if querier.passes != 7 {
+			t.Errorf("got %d passes, want 7", querier.passes)
 		}
 		pair := c.Pairs[0]
-		if want := (Period{Since: start.Add(10 * time.Minute), Until: test.wantUntil}); pair.Period != want {
+		if want := (Period{Since: start.Add(601 * time.Second), Until: test.wantUntil}); pair.Period != want {
 			t.Errorf("got %#v, want %#v", pair.Period, want)
 		}
 		linked, err := table.Count(t.Context(), querier, pair.Baseline.Filter)

@@ -29,31 +29,44 @@ type deployed struct {
 	latencyMS                     int64
 
 	// share is its last share as a canary, or 0 if it never was one.
-	share                  float64
-	wasAlone, isRolledBack bool
-	// isTaggedLater is true if it got requests through its tag after it had stopped.
-	isTaggedLater bool
-	// stopped is when it last got more than requests through its tag. It is zero while it serves.
-	stopped          time.Time
+	share float64
+	// isBad is true if it is clearly worse than its baseline when it starts, and turnsBad if it is after a promotion.
+	isBad, turnsBad bool
+	// isEqual is true if it never fails more often than its baseline, and is not slower.
+	isEqual bool
+	// splitUntil ends the split that began at splitSince. promoted is when it got all traffic, and rolledBack when it
+	// lost it. Each is zero unless that has happened.
+	splitSince, splitUntil, promoted, rolledBack time.Time
+	// hasClearBaseline is true if the baseline alone had the last requests before its first one.
+	hasClearBaseline bool
+	isStopped        bool
 	requests, tagged int
-	failures         int
-	// run counts its latest consecutive requests, and longestRun the most that it has had.
-	run, longestRun int
 }
 
-// history is a seeded sequence of rollouts of one service. It has only what its rows can tell apart: a rollout has at
-// least ten requests, a tag gets at most three in a phase, a lowered share lasts for 30, a turn is much longer than
-// the draining before it, and a Revision that stops misses some dozens. Counts and shares are those of logged requests.
+// checkpoint is a time at which someone runs the gate for a Revision.
+type checkpoint struct {
+	at        time.Time
+	candidate *deployed
+}
+
+// history is a seeded sequence of rollouts of one service. A rollout has at least ten requests, and a tag gets at most
+// three in a phase. Counts and shares are those of logged requests.
 type history struct {
-	random    *rand.Rand
-	interval  time.Duration
-	clock     time.Time
-	revisions []*deployed
-	rows      rowset.Rows
+	random      *rand.Rand
+	interval    time.Duration
+	clock       time.Time
+	revisions   []*deployed
+	rows        rowset.Rows
+	checkpoints []checkpoint
 	// steps describes the history for the message of a test.
 	steps []string
-	// sampledRate is how many successes a logged one stands for. As in the agent, sampling spares the failures.
+	// sampledRate is how many successes a logged one stands for. As in the sidecar, sampling spares the failures.
 	sampledRate int
+	// slowness multiplies all latencies of successes. A failure is always fast.
+	slowness int64
+	// outageRate is the share of all requests that fail because of an outage. inOutage has the rows of such times.
+	outageRate float64
+	inOutage   map[*table.Exchange]bool
 }
 
 func oneOf[T any](random *rand.Rand, values ...T) T {
@@ -61,12 +74,12 @@ func oneOf[T any](random *rand.Rand, values ...T) T {
 }
 
 func newHistory(seed uint64) *history {
-	h := &history{random: rand.New(rand.NewPCG(seed, 203)), clock: start}
-	h.interval = oneOf(h.random, 10*time.Millisecond, 200*time.Millisecond, time.Second, time.Minute)
-	h.sampledRate = oneOf(h.random, 1, 1, 1, 4, 50)
+	h := &history{random: rand.New(rand.NewPCG(seed, 213)), clock: start, inOutage: map[*table.Exchange]bool{}}
+	h.interval = oneOf(h.random, 10*time.Millisecond, 50*time.Millisecond, 200*time.Millisecond, time.Second, time.Minute)
+	h.sampledRate, h.slowness = oneOf(h.random, 1, 1, 1, 4, 50), oneOf[int64](h.random, 1, 1, 100)
 	serving := h.deploy(nil)
-	serving.failureRate, serving.latencyMS = 0, 100
-	for remaining := 1 + h.random.IntN(4); remaining > 0; remaining-- {
+	serving.failureRate, serving.latencyMS = oneOf(h.random, 0, 0, 0.01), 100
+	for remaining := 1 + h.random.IntN(3); remaining > 0; remaining-- {
 		candidate := h.deploy(serving)
 		isOnlyTagged := h.random.IntN(8) == 0
 		if isOnlyTagged || h.random.IntN(4) == 0 {
@@ -75,60 +88,95 @@ func newHistory(seed uint64) *history {
 			h.serveAlone(serving, 100+h.length(), nil)
 		}
 		if isOnlyTagged {
-			candidate.stopped = h.clock
+			candidate.isStopped = true
 			h.serveAlone(serving, 50+h.length(), nil)
 		} else {
 			serving = h.rollOut(candidate, remaining == 1)
 		}
+		h.checkpoints = append(h.checkpoints, checkpoint{h.clock, candidate})
 	}
-	h.clock = h.clock.Add(time.Second)
 	return h
 }
 
+// deploy returns a Revision whose name says nothing about its age.
 func (h *history) deploy(baseline *deployed) *deployed {
-	r := &deployed{name: fmt.Sprintf("a-%d", len(h.revisions)+1), baseline: baseline}
-	r.failureRate, r.latencyMS = oneOf(h.random, 0, 0, 0, 0, 0.3, 1, 1), oneOf[int64](h.random, 100, 100, 100, 50, 200)
-	r.laterFailureRate = max(r.failureRate, oneOf(h.random, 0, 0, 0.4, 1))
+	word := oneOf(h.random, "blue", "v1-4", "v2", "0000")
+	r := &deployed{name: fmt.Sprintf("a-%s-%d%d", word, h.random.IntN(10), len(h.revisions)), baseline: baseline}
 	h.revisions = append(h.revisions, r)
+	if baseline == nil {
+		return r
+	}
+	usual := min(baseline.failureRate, 0.01)
+	r.failureRate = oneOf(h.random, usual, usual, usual, usual, 0.3, 1)
+	r.latencyMS = oneOf[int64](h.random, 100, 100, 100, 50, 200)
+	r.laterFailureRate = max(r.failureRate, oneOf(h.random, 0, 0, 0.4, 1))
+	r.isBad = r.failureRate > baseline.failureRate+0.25 || r.latencyMS > baseline.latencyMS
+	r.turnsBad = r.laterFailureRate > baseline.failureRate+0.35
+	r.isEqual = r.failureRate <= baseline.failureRate && r.latencyMS <= baseline.latencyMS
 	return r
 }
 
 // rollOut returns the Revision that serves afterwards.
 func (h *history) rollOut(candidate *deployed, isLast bool) *deployed {
 	baseline := candidate.baseline
-	if candidate.share = oneOf(h.random, 0, 0, 0, 0.1, 0.25, 0.5, 0.9); candidate.share > 0 {
-		h.split(baseline, candidate, candidate.share, oneOf(h.random, 0, 150)+h.length())
-		if lower := oneOf(h.random, 0.1, 0.25, 0.5); lower < candidate.share && h.random.IntN(2) == 0 {
-			candidate.share = lower
-			h.split(baseline, candidate, lower, 20+h.length())
+	isOfOther := func(x *table.Exchange) bool { return x.Revision != baseline.name }
+	candidate.hasClearBaseline = candidate.requests == 0 && !slices.ContainsFunc(h.rows[max(len(h.rows)-20, 0):], isOfOther)
+	if candidate.share = oneOf(h.random, 0, 0, 0, 0.1, 0.25, 0.5, 0.5, 0.5, 0.5, 0.9); candidate.share > 0 {
+		candidate.splitSince = h.clock
+		requests := h.length()
+		enough := int(600 * max(1, candidate.share/(1-candidate.share)))
+		requests += oneOf(h.random, 0, 150, enough, enough)
+		first := h.random.IntN(requests)
+		h.split(baseline, candidate, candidate.share, first)
+		if h.random.IntN(3) == 0 {
+			h.duringOutage(func() { h.split(baseline, candidate, candidate.share, h.length()) })
 		}
+		h.split(baseline, candidate, candidate.share, requests-first)
+		if next := oneOf(h.random, 0.1, 0.25, 0.5); h.random.IntN(2) == 0 {
+			candidate.share = next
+			h.split(baseline, candidate, next, 20+h.length())
+		}
+		candidate.splitUntil = h.clock
+		h.checkpoints = append(h.checkpoints, checkpoint{h.clock, candidate})
 		switch ending := h.random.IntN(4); {
 		case ending == 0 && isLast:
-			if candidate.share > 0.5 { // The baseline's share was lowered too.
-				h.split(candidate, baseline, 1-candidate.share, 30)
-			}
 			return baseline
 		case ending <= 1:
 			return h.rollBack(candidate, baseline, int(50/candidate.share))
 		}
 		candidate.failureRate = candidate.laterFailureRate
 	} else {
+		candidate.turnsBad = false
 		h.alternate(candidate, baseline, oneOf(h.random, 0, 0, 0, 1, 3, 15))
 		h.split(baseline, candidate, 0.5, h.draining())
 	}
 
-	candidate.wasAlone, baseline.stopped = true, h.clock
+	candidate.promoted, baseline.isStopped = h.clock, true
 	h.serveAlone(candidate, 2*h.draining()+h.length(), h.retired())
+	h.checkpoints = append(h.checkpoints, checkpoint{h.clock, candidate})
 	if h.random.IntN(2) == 0 {
 		h.serveAlone(candidate, oneOf(h.random, 0, 100), nil)
 		return candidate
 	}
 	// A rollback may go further back than to the baseline.
 	if baseline.baseline != nil && h.random.IntN(4) == 0 {
-		baseline.isRolledBack, baseline = true, baseline.baseline
+		baseline = baseline.baseline
+	} else if h.random.IntN(4) == 0 {
+		h.duringOutage(func() {
+			h.serveAlone(candidate, 40, nil)
+			h.serveAlone(baseline, 40, nil)
+		})
 	}
 	h.split(candidate, baseline, 0.5, h.draining())
 	return h.rollBack(candidate, baseline, int(50/cmp.Or(candidate.share, 0.5)))
+}
+
+// duringOutage makes some or all of the requests that send sends fail, whichever Revision gets them.
+func (h *history) duringOutage(send func()) {
+	h.outageRate = oneOf(h.random, 1, 1, 0.3)
+	h.steps = append(h.steps, fmt.Sprintf("[outage %g", h.outageRate))
+	send()
+	h.outageRate, h.steps = 0, append(h.steps, "]")
 }
 
 // alternate switches all traffic to the candidate and back, several times.
@@ -146,7 +194,7 @@ func (h *history) alternate(candidate, baseline *deployed, attempts int) {
 }
 
 func (h *history) rollBack(candidate, target *deployed, minRequests int) *deployed {
-	candidate.isRolledBack, candidate.stopped, target.stopped = true, h.clock, time.Time{}
+	candidate.rolledBack, candidate.isStopped, target.isStopped = h.clock, true, false
 	h.serveAlone(target, minRequests+h.length(), h.retired())
 	return target
 }
@@ -163,7 +211,7 @@ func (h *history) draining() int {
 
 // retired returns a Revision that no longer serves, to get requests through its tag, or nil.
 func (h *history) retired() *deployed {
-	if r := oneOf(h.random, h.revisions...); !r.stopped.IsZero() && r.tagged == 0 && h.random.IntN(2) == 0 {
+	if r := oneOf(h.random, h.revisions...); r.isStopped && r.tagged == 0 && h.random.IntN(2) == 0 {
 		return r
 	}
 	return nil
@@ -174,9 +222,9 @@ func (h *history) serveAlone(r *deployed, requests int, tagged *deployed) {
 	targets := slices.Repeat([]*deployed{r}, requests)
 	h.steps = append(h.steps, fmt.Sprintf("%s×%d", r.name, requests))
 	if tagged != nil {
-		tagged.tagged, tagged.isTaggedLater = 1+h.random.IntN(3), !tagged.stopped.IsZero()
+		tagged.tagged = 1 + h.random.IntN(3)
 		for range tagged.tagged {
-			targets = slices.Insert(targets, h.random.IntN(len(targets)), tagged)
+			targets = slices.Insert(targets, 1+h.random.IntN(len(targets)-1), tagged)
 		}
 		h.steps = append(h.steps, fmt.Sprintf("(tag %s×%d)", tagged.name, tagged.tagged))
 	}
@@ -185,39 +233,45 @@ func (h *history) serveAlone(r *deployed, requests int, tagged *deployed) {
 	}
 }
 
-// split gives next a share of the traffic until it has had some requests. Unless that is the larger share, it never
-// gets ten in a row, which would look like a switch with draining pods.
+// split gives next a share of the traffic until it has had some requests.
 func (h *history) split(previous, next *deployed, share float64, requests int) {
 	h.steps = append(h.steps, fmt.Sprintf("%s+%s×%d@%g", previous.name, next.name, requests, share))
-	for end, run := next.requests+requests, 0; next.requests < end; {
-		if h.random.Float64() < share && (run < 9 || share > 0.5) {
-			h.send(next)
-			run++
-		} else {
-			h.send(previous)
-			run = 0
+	for end := next.requests + requests; next.requests < end; {
+		target := previous
+		if h.random.Float64() < share {
+			target = next
 		}
+		h.send(target)
 	}
 }
 
+// send logs one request.
 func (h *history) send(r *deployed) {
-	h.clock = h.clock.Add(time.Duration(h.random.ExpFloat64()*float64(h.interval)) + time.Microsecond)
-	isFailed := h.random.Float64()*(r.failureRate+(1-r.failureRate)/float64(h.sampledRate)) < r.failureRate
-	if len(h.rows) > 0 && h.rows[len(h.rows)-1].Revision != r.name {
-		r.run = 0
-	}
-	r.run++
-	r.longestRun = max(r.longestRun, r.run)
-	h.rows = append(h.rows, &table.Exchange{
+	h.clock = h.clock.Add(time.Duration(h.random.ExpFloat64()*float64(h.interval)).Truncate(time.Microsecond) + time.Microsecond)
+	rate := 1 - (1-r.failureRate)*(1-h.outageRate)
+	isFailed := h.random.Float64()*(rate+(1-rate)/float64(h.sampledRate)) < rate
+	x := &table.Exchange{
 		Time: table.NewTimestamp(h.clock), Namespace: "ns", Service: "a", Revision: r.name,
-		Failed: &isFailed, DurationMS: new(r.latencyMS + h.random.Int64N(20)),
-	})
-	r.requests++
-	if isFailed {
-		r.failures++
-	} else if h.sampledRate > 1 {
-		h.rows[len(h.rows)-1].SampledRate = new(int64(h.sampledRate))
+		Failed: &isFailed, DurationMS: new(int64(5)),
 	}
+	if !isFailed {
+		x.DurationMS = new(h.slowness*r.latencyMS + h.random.Int64N(20*h.slowness))
+		x.SampledRate = new(int64(h.sampledRate))
+	}
+	h.rows, h.inOutage[x] = append(h.rows, x), h.outageRate > 0
+	r.requests++
+}
+
+// rowsAt returns what the table holds at a time. A request that is in flight has no outcome.
+func (h *history) rowsAt(now time.Time) rowset.Rows {
+	rows := historyQuerier{rows: h.rows}.matching(table.Filter{Until: now})
+	for i, x := range rows {
+		if x.Time.Time().Add(time.Duration(*x.DurationMS) * time.Millisecond).After(now) {
+			rows[i] = new(*x)
+			rows[i].Failed, rows[i].DurationMS = nil, nil
+		}
+	}
+	return rows
 }
 
 // historyQuerier answers from rows in the order of time, much faster than [rowQuerier]. Of the filter of a selection,
@@ -241,8 +295,9 @@ func (q historyQuerier) matching(filter table.Filter) (matches rowset.Rows) {
 }
 
 func (q historyQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
-	if slices.ContainsFunc(query.GroupBy, table.IsScore) || len(query.Filter.Where["unsplit"]) > 0 {
-		return table.Aggregation{}, nil // No request has a score, and none is a WebSocket.
+	if slices.ContainsFunc(query.GroupBy, table.IsScore) || slices.Contains(query.GroupBy, "path") ||
+		len(query.Filter.Where["unsplit"]) > 0 {
+		return table.Aggregation{}, nil // No request has a score or a path, and none is a WebSocket.
 	}
 	return rowQuerier{rows: q.matching(query.Filter)}.Aggregate(ctx, query)
 }

@@ -34,12 +34,15 @@ const (
 	NoDifference Verdict = "no difference"
 	// TooFewRequests means that a large change for the worse was neither found nor ruled out.
 	TooFewRequests Verdict = "too few requests"
-	// Silent means that one side has stopped logging while the other side went on. It applies only to a [Pair].
+	// WorseAlone means that the candidate's rates got worse while it served alone, which may have another cause. It
+	// applies only to a [Pair], as does Silent.
+	WorseAlone Verdict = "worse when alone"
+	// Silent means that one side has stopped logging while the other side went on.
 	Silent Verdict = "silent"
 )
 
 // precedence orders verdicts by priority. The first that any measure reaches becomes the pair's verdict.
-var precedence = []Verdict{Worse, Silent, TooFewRequests, Better, NoDifference}
+var precedence = []Verdict{Worse, WorseAlone, Silent, TooFewRequests, Better, NoDifference}
 
 func comparePrecedence(a, b Verdict) int {
 	return slices.Index(precedence, a) - slices.Index(precedence, b)
@@ -86,6 +89,9 @@ type Measure struct {
 	// Baseline and Candidate are nil if they are unknown.
 	Baseline  *float64 `json:"baseline"`
 	Candidate *float64 `json:"candidate"`
+	// WeightedBaseline and WeightedCandidate are the values that Verdict is based on: see [standardize].
+	WeightedBaseline  *float64 `json:"weighted_baseline,omitempty"`
+	WeightedCandidate *float64 `json:"weighted_candidate,omitempty"`
 	// Verdict is empty for a measure that is only shown, or that does not apply to these requests.
 	Verdict Verdict `json:"verdict,omitempty"`
 
@@ -110,6 +116,19 @@ func (m Measure) Describe(currency string) [2]string {
 	return [2]string{describe(m.Baseline, m.isBaselineEstimate), describe(m.Candidate, m.isCandidateEstimate)}
 }
 
+// DescribeWeighted writes the values behind the verdict if they differ notably from the plain ones, as after an outage.
+// Otherwise it returns "".
+func (m Measure) DescribeWeighted() string {
+	differs := func(plain, weighted *float64) bool {
+		return plain != nil && weighted != nil && math.Abs(*plain-*weighted) > minRelativeChange**plain+minShareChange
+	}
+	if !differs(m.Baseline, m.WeightedBaseline) && !differs(m.Candidate, m.WeightedCandidate) {
+		return ""
+	}
+	return fmt.Sprintf("weighted by interval: %s and %s",
+		m.Unit.format(m.WeightedBaseline, ""), m.Unit.format(m.WeightedCandidate, ""))
+}
+
 // asCount returns m as a count of some of the requests in the totals. Both of its values must be known.
 func (m Measure) asCount(baseline, candidate usage.Totals) Measure {
 	m.isBaselineEstimate, m.isCandidateEstimate = baseline.IsEstimate(), candidate.IsEstimate()
@@ -119,74 +138,14 @@ func (m Measure) asCount(baseline, candidate usage.Totals) Measure {
 // describeTolerance returns a phrase such as "failure rate +2 points". The baseline must be known.
 func (m Measure) describeTolerance() string {
 	if m.Unit == Ratio {
-		return fmt.Sprintf("%s +%.2g points", m.noun, 100*toleratedIncrease(*m.Baseline, m.tolerance))
+		return fmt.Sprintf("%s +%.2g points", m.noun, 100*toleratedIncrease(*m.WeightedBaseline, m.tolerance))
 	}
 	return fmt.Sprintf("%s +%s", m.noun, format.Percent(m.tolerance))
 }
 
-// sample holds the statistics of one side of a pair, such as one Revision.
-type sample struct {
-	totals usage.Totals
-	// These count the requests by outcome. An unanswered request is in flight, hangs, or lost its response event.
-	failed, succeeded, cancelled, unanswered count
-	durations, firstTokens                   durations
-	// answers divides the successful generations into those that are cut off or empty, and the others.
-	answers share
-}
+const unansweredMeasure, failureMeasure = "without_response", "failure_rate"
 
-// sampleFields group requests by outcome and sampling weight. The tests need the weights, because a logged request with
-// a weight of 100 is still only one observation.
-var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
-
-// add adds a row of a usage report to the sample. row.Values must begin with the values of [sampleFields].
-func (s *sample) add(row usage.Row) {
-	s.totals.Add(row.Totals)
-	cancelled, failed, status := row.Values[0], row.Values[1], row.Values[2]
-	weight := float64(row.Requests) / float64(max(row.Logged, 1))
-	requests := newCount(row.Requests, weight)
-	switch {
-	case cancelled != "":
-		s.cancelled = s.cancelled.plus(requests)
-	case failed == "true":
-		s.failed = s.failed.plus(requests)
-	case failed == "false":
-		s.succeeded = s.succeeded.plus(requests)
-		s.durations.add(row.Duration, weight)
-		s.firstTokens.add(row.FirstToken, weight)
-	default:
-		s.unanswered = s.unanswered.plus(requests)
-	}
-	switch status {
-	case table.InferenceCutOff, table.InferenceEmpty:
-		s.answers.bad = s.answers.bad.plus(requests)
-	case table.InferenceFinished:
-		s.answers.good = s.answers.good.plus(requests)
-	}
-}
-
-// newCount counts logged requests that have the same weight, and together stand for total requests.
-func newCount(total int64, weight float64) count {
-	return count{float64(total), float64(total) * weight}
-}
-
-// add merges the latencies of requests that share one sampling weight. The histogram's counts are already weighted.
-func (d *durations) add(histogram table.Histogram, weight float64) {
-	for _, bucket := range histogram {
-		d.count = d.plus(newCount(bucket.Count, weight))
-	}
-	d.histogram.Merge(histogram)
-}
-
-func (s *sample) requests() float64 {
-	return s.failed.weight + s.succeeded.weight + s.cancelled.weight + s.unanswered.weight
-}
-
-func (s *sample) cancellations() share {
-	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
-}
-
-// measures lists the statistics that are compared, in display order. Each evaluate function divides its significance
-// level by its strictness argument, to limit false alarms from multiple or repeated tests.
+// measures lists the statistics that are compared, in display order.
 var measures = []struct {
 	name, label string
 	unit        Unit
@@ -194,29 +153,30 @@ var measures = []struct {
 	noun        string
 	tolerance   float64
 	value       func(*sample) *float64
-	evaluate    func(baseline, candidate *sample, strictness float64) Verdict
+	evaluate    func(baseline, candidate *sample, r rigor) Verdict
 }{
 	{
 		name: "requests", label: "Requests", unit: Number, isCount: true,
 		value: func(s *sample) *float64 { return new(s.requests()) },
 	}, {
-		name: "without_response", label: "Without a response", unit: Number, isCount: true,
+		name: unansweredMeasure, label: "Without a response", unit: Number, isCount: true,
+		noun:  "requests without a response",
 		value: func(s *sample) *float64 { return new(s.unanswered.weight) },
 	}, {
-		name: "failure_rate", label: "Failure rate", unit: Ratio,
+		name: failureMeasure, label: "Failure rate", unit: Ratio,
 		noun: "failure rate", tolerance: failureTolerance,
-		value:    func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
+		value:    (*sample).failureRate,
 		evaluate: evaluateFailures,
 	}, {
 		name: "cancelled_share", label: "Cancelled", unit: Ratio,
 		noun: "cancellations", tolerance: failureTolerance,
 		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
-		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+		evaluate: func(baseline, candidate *sample, r rigor) Verdict {
 			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
 				return ""
 			}
 			before, after := baseline.cancellations(), candidate.cancellations()
-			return evaluateShares(before, after, cancelledAlpha/strictness, failureTolerance)
+			return evaluateShares(before, after, cancelledAlpha/r.strictness, failureTolerance)
 		},
 	}, {
 		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
@@ -224,35 +184,35 @@ var measures = []struct {
 		value: func(s *sample) *float64 {
 			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
 		},
-		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+		evaluate: func(baseline, candidate *sample, r rigor) Verdict {
 			if baseline.answers == (share{}) && candidate.answers == (share{}) {
 				return "" // It is no language model.
 			}
-			return evaluateShares(baseline.answers, candidate.answers, cutOffAlpha/strictness, cutOffTolerance)
+			return evaluateShares(baseline.answers, candidate.answers, cutOffAlpha/r.strictness, cutOffTolerance)
 		},
 	}, {
 		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
 		noun: "median latency", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
-		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
-			return evaluateLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
+		evaluate: func(baseline, candidate *sample, r rigor) Verdict {
+			return evaluateLatency(baseline.durations, candidate.durations, latencyAlpha, r)
 		},
 	}, {
 		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
 		noun:  "p95 latency",
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
-		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
-			return evaluateTail(baseline.durations, candidate.durations, tailAlpha/strictness)
+		evaluate: func(baseline, candidate *sample, r rigor) Verdict {
+			return evaluateTail(baseline.durations, candidate.durations, r)
 		},
 	}, {
 		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
 		noun: "time to first token", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
-		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
-			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {
+		evaluate: func(baseline, candidate *sample, r rigor) Verdict {
+			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < r.minDurations {
 				return "" // Clients hardly stream, so waiting would not help.
 			}
-			return evaluateLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/strictness)
+			return evaluateLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha, r)
 		},
 	}, {
 		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
@@ -264,6 +224,34 @@ var measures = []struct {
 		name: "cost_per_success", label: "Cost per successful request", unit: Currency,
 		value: meanCost,
 	},
+}
+
+// evaluate tests the judged samples on each measure, and returns the most serious verdict and all measures. Their plain
+// values are those of the shown samples, and so agree with a list of those requests.
+func evaluate(shown, judged samples, r rigor) (Verdict, []Measure) {
+	verdict := NoDifference
+	var results []Measure
+	for _, m := range measures {
+		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
+		measure.Baseline, measure.Candidate = m.value(shown[baselineSide]), m.value(shown[candidateSide])
+		if m.evaluate != nil && judged[candidateSide].totals.Logged > 0 {
+			measure.Verdict = m.evaluate(judged[baselineSide], judged[candidateSide], r)
+		}
+		if measure.Verdict != "" {
+			measure.WeightedBaseline, measure.WeightedCandidate = m.value(judged[baselineSide]), m.value(judged[candidateSide])
+		}
+		if m.isCount {
+			measure = measure.asCount(shown[baselineSide].totals, shown[candidateSide].totals)
+		}
+		if measure.Verdict != "" {
+			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)
+		}
+		results = append(results, measure)
+	}
+	if judged[candidateSide].totals.Logged == 0 {
+		verdict = TooFewRequests
+	}
+	return verdict, append(results, scoreMeasures(shown[baselineSide].totals, shown[candidateSide].totals)...)
 }
 
 // scoreMeasures returns the mean and the count of each score that one side has. They get no verdict, because only the
@@ -289,10 +277,10 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 
 // evaluateFailures passes a candidate only if it passes both with and without counting unanswered requests as failures,
 // because their outcome is unknown.
-func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
+func evaluateFailures(baseline, candidate *sample, r rigor) Verdict {
 	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
-	verdict := evaluateShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
-	ifAllFail := evaluateIfAllFail(baseline, candidate, strictness)
+	verdict := evaluateShares(answered(baseline), answered(candidate), failureAlpha/r.strictness, failureTolerance)
+	ifAllFail := evaluateIfAllFail(baseline, candidate, r)
 	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
 		return TooFewRequests
 	}
@@ -300,9 +288,9 @@ func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 }
 
 // evaluateIfAllFail counts the unanswered requests as failures.
-func evaluateIfAllFail(baseline, candidate *sample, strictness float64) Verdict {
+func evaluateIfAllFail(baseline, candidate *sample, r rigor) Verdict {
 	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
-	return evaluateShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
+	return evaluateShares(all(baseline), all(candidate), failureAlpha/r.strictness, failureTolerance)
 }
 
 // meanCost returns the cost per successful request, or nil if the cost of any request is unknown.

@@ -7,7 +7,6 @@ package compare
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -19,61 +18,12 @@ func (c *Comparison) describeSessions() string {
 		strutil.Count(c.sessions, "session"))
 }
 
-func (c *Comparison) summarize(pair Pair) string {
-	subject := fmt.Sprintf("%s %q", c.Field, pair.Candidate.Value)
-	if pair.Scope != "" {
-		subject += fmt.Sprintf(" of %q", pair.Scope)
-	}
-	if pair.LacksSide() {
-		missing := pair.Candidate
-		if pair.Baseline.whole.Logged == 0 {
-			missing = pair.Baseline
-		}
-		return c.describeMissing(fmt.Sprintf("%q has logged no matching request in this period, or in the day before",
-			missing.Value))
-	}
-	if pair.Verdict == TooFewRequests && pair.Period.IsSequential {
-		return fmt.Sprintf("The %s cannot be evaluated: it ran at another time than %q.", subject, pair.Baseline.Value)
-	}
-	var nouns []string
-	for _, m := range pair.Measures {
-		if m.Verdict == pair.Verdict {
-			nouns = append(nouns, m.noun)
-		}
-	}
-	switch pair.Verdict {
-	case Silent:
-		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
-	case TooFewRequests:
-		summary := fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
-			subject, pair.Baseline.Value)
-		if len(nouns) > 0 {
-			summary += " A regression is neither shown nor ruled out in: " + strings.Join(nouns, ", ") + "."
-		}
-		return summary
-	case NoDifference:
-		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
-	}
-	return fmt.Sprintf("The %s is %s than %q in: %s.",
-		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
-}
-
 func (c *Comparison) describeMissing(evidence string) string {
 	field := c.Field
 	if field == revisionField {
 		field = "Revision"
 	}
 	return fmt.Sprintf("No such %s: %s. Check the name.", field, evidence)
-}
-
-func (p Pair) describeTolerances() string {
-	var tolerances []string
-	for _, m := range p.Measures {
-		if m.Verdict != "" && m.tolerance > 0 {
-			tolerances = append(tolerances, m.describeTolerance())
-		}
-	}
-	return "Ruled out with 95 % confidence: " + strings.Join(tolerances, ", ") + "."
 }
 
 // Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
@@ -95,7 +45,7 @@ func (c *Comparison) Notes() []string {
 	}
 	notes = append(notes, "The verdicts treat requests as independent, "+
 		"so sticky routing or a batch that fails together can cause a false one.")
-	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.mayBeChance }) {
+	if c.Pairs[0].Verdict == Worse && len(c.services()) > 1 {
 		notes = append(notes, "Each service is evaluated on its own, so among several, one can look worse by chance.")
 	}
 	if c.Report.Total.Cancelled+c.Report.Total.WithoutResponse > 0 {

@@ -28,6 +28,25 @@ const (
 	minDurations = 20
 )
 
+// rigor says how much evidence a verdict needs.
+type rigor struct {
+	// strictness divides each significance level, to limit false alarms from multiple or repeated tests.
+	strictness float64
+	// minDurations is the least sample in which latencies are compared.
+	minDurations float64
+}
+
+// untested accepts any difference that is large enough to matter, even if it is not significant.
+var untested = rigor{strictness: 1e-9, minDurations: 1}
+
+// newRigor applies Bonferroni's correction, which keeps the false alarm rate from growing with the number of tests.
+func newRigor(tests int, isEarly bool) rigor {
+	if isEarly {
+		tests *= earlyStrictness
+	}
+	return rigor{float64(tests), minDurations}
+}
+
 // count sums the sampling weights of logged requests, and their squares for the effective sample size.
 type count struct {
 	weight, squaredWeight float64
@@ -35,6 +54,16 @@ type count struct {
 
 func (c count) plus(other count) count {
 	return count{c.weight + other.weight, c.squaredWeight + other.squaredWeight}
+}
+
+// weighted multiplies the weight of each request by a factor, which leaves the effective sample size unchanged.
+func (c count) weighted(factor float64) count {
+	return count{c.weight * factor, c.squaredWeight * factor * factor}
+}
+
+// repeated multiplies the number of requests by a factor.
+func (c count) repeated(factor float64) count {
+	return count{c.weight * factor, c.squaredWeight * factor}
 }
 
 // size is Kish's effective sample size. It is the number of logged requests if they all have the same weight.
@@ -128,10 +157,18 @@ func evaluateShares(baseline, candidate share, alpha, tolerance float64) Verdict
 	}
 }
 
-// durations is a sample of latencies in milliseconds. The histogram has weighted counts.
+// durations is a sample of latencies in milliseconds. The histogram's counts are proportional to the weights.
 type durations struct {
 	count
 	histogram table.Histogram
+}
+
+// histogramTotal returns the sum of the histogram's counts.
+func (d durations) histogramTotal() (total float64) {
+	for _, bucket := range d.histogram {
+		total += float64(bucket.Count)
+	}
+	return total
 }
 
 // rankTest returns the z-score of the Mann-Whitney U test, with the correction for ties. It is positive if a is slower
@@ -146,14 +183,15 @@ func rankTest(a, b durations, factor float64) float64 {
 		return (float64(h[0].Min) + 0.5) * factor
 	}
 	var u, fasterB, ties float64
+	unitA, unitB := a.size()/a.histogramTotal(), b.size()/b.histogramTotal()
 	for restA, restB := a.histogram, b.histogram; len(restA)+len(restB) > 0; {
 		leastA, leastB := least(restA, 1), least(restB, factor)
 		var sizeA, sizeB float64
 		if leastA <= leastB {
-			sizeA, restA = float64(restA[0].Count)/a.weight*a.size(), restA[1:]
+			sizeA, restA = float64(restA[0].Count)*unitA, restA[1:]
 		}
 		if leastB <= leastA {
-			sizeB, restB = float64(restB[0].Count)/b.weight*b.size(), restB[1:]
+			sizeB, restB = float64(restB[0].Count)*unitB, restB[1:]
 		}
 		u += sizeA * (fasterB + sizeB/2)
 		fasterB += sizeB
@@ -174,9 +212,9 @@ func (d durations) exceeds(other durations, alpha float64) bool {
 }
 
 // evaluateLatency compares typical latencies with a rank test. evaluateTail covers the slowest requests.
-func evaluateLatency(baseline, candidate durations, alpha float64) Verdict {
-	switch {
-	case min(baseline.size(), candidate.size()) < minDurations:
+func evaluateLatency(baseline, candidate durations, alpha float64, r rigor) Verdict {
+	switch alpha /= r.strictness; {
+	case min(baseline.size(), candidate.size()) < r.minDurations:
 		return TooFewRequests
 	case candidate.exceeds(baseline, alpha):
 		return Worse
@@ -199,18 +237,17 @@ func (d durations) slowerThan(limit int64) share {
 			fast += float64(bucket.Count)
 		}
 	}
-	meanWeight := d.squaredWeight / d.weight
-	return share{bad: count{slow, slow * meanWeight}, good: count{fast, fast * meanWeight}}
+	return share{bad: d.repeated(slow / (slow + fast)), good: d.repeated(fast / (slow + fast))}
 }
 
 // evaluateTail compares the shares of requests above the smaller of both p95s. The rank test misses a slow tail.
-func evaluateTail(baseline, candidate durations, alpha float64) Verdict {
-	if min(baseline.size(), candidate.size()) < minDurations {
+func evaluateTail(baseline, candidate durations, r rigor) Verdict {
+	if min(baseline.size(), candidate.size()) < r.minDurations {
 		return TooFewRequests
 	}
 	before, after := baseline.histogram.Quantile(0.95), candidate.histogram.Quantile(0.95)
 	low, high := min(before, after), max(before, after)
-	verdict := evaluateShares(baseline.slowerThan(low), candidate.slowerThan(low), alpha, slowTolerance)
+	verdict := evaluateShares(baseline.slowerThan(low), candidate.slowerThan(low), tailAlpha/r.strictness, slowTolerance)
 	// Require one extra millisecond of difference, because rounding alone can cause that much.
 	isNotable := float64(high) > float64(low)*(1+minRelativeChange)+1
 	if !isNotable && verdict != TooFewRequests {

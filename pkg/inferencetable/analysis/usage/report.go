@@ -113,6 +113,8 @@ type reportBuilder struct {
 	hasEmptyBodies bool
 	// sizes has the size of every row, also beyond the limit. It is filled only for [Query.KeepsLargest].
 	sizes rowSizes
+	// visit receives the rows instead of Rows and Total, unless it is nil.
+	visit func(Row)
 
 	// The first pass over the table sets these fields for the second: see [reportBuilder.refine].
 	readsEmptyBodiesApart bool
@@ -157,23 +159,27 @@ func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, ti
 	return r.compute(ctx, querier)
 }
 
-// Regroup returns a report on the subset of r's requests that part selects, grouped by the fields in by. Its rows are
-// unsorted. part.Engine must equal r.Filter.Engine.
+// VisitSteps groups the subset of r's requests that part selects by the fields in by and by time step, and calls visit
+// with each row. The rows are unsorted, and several can have the same values and step. It adds the files that it cannot
+// read to r.Unreadable.
 //
-// Regroup needs only one pass over the table for each period with constant prices, because it reuses r's score names,
-// and does not check for lost events or for requests that several services logged.
-func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.Filter, by []string) (*Report, error) {
-	regrouped, err := newReportBuilder(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
+// VisitSteps needs only one pass over the table for each period with constant prices, because it reuses r's score
+// names, and does not check for lost events or for requests that several services logged.
+func (r *Report) VisitSteps(
+	ctx context.Context, querier table.Querier, part table.Filter, by []string, step table.Step, visit func(Row),
+) error {
+	builder, err := newReportBuilder(Query{Filter: part, By: by, Step: step, TimeZone: r.TimeZone, Prices: r.Prices})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	regrouped.scores = r.scores
+	builder.scores, builder.visit = r.scores, visit
 	for _, period := range r.Prices.splitPeriod(part) {
-		if err := regrouped.addPeriod(ctx, querier, period); err != nil {
-			return nil, err
+		if err := builder.addPeriod(ctx, querier, period); err != nil {
+			return err
 		}
 	}
-	return regrouped.Report, nil
+	r.Unreadable.Add(builder.Unreadable...)
+	return nil
 }
 
 // CheckFields fails for a misspelled attribute in [Query.By], which would give a column without values. It accepts the
@@ -436,6 +442,10 @@ func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Gro
 func (r *reportBuilder) addGroup(query table.AggregateQuery, group table.Group) error {
 	value := func(field string) string { return groupValue(query, group, field) }
 	values, totals := group.Values[:len(r.By)], r.priceGroup(query, group)
+	if r.visit != nil {
+		r.visit(Row{Values: values, Start: group.Start.Time().In(r.zone), Last: group.Last, Totals: totals})
+		return nil
+	}
 	r.Total.Add(totals)
 	origin := hop.Origin{Namespace: value("namespace"), Service: value("service"), Component: value("component")}
 	r.routes.Add(hop.Route{Origin: origin, Model: value("model")}, group, totals.InputTokens, totals.OutputTokens)

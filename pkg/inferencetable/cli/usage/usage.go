@@ -114,7 +114,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		return err
 	}
 	if command.Flags().Changed("compare") || o.compare.failIfWorse {
-		return o.runComparison(command, source, requested)
+		return o.runComparison(command, args, source, requested)
 	}
 
 	stopSpinner := progress.StartSpinner("Summing up")

@@ -16,7 +16,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -27,7 +26,7 @@ const (
 	// usageTimeout bounds all queries of a page together.
 	usageTimeout = time.Minute
 
-	maxUsageRows, maxUsagePairs, maxUsageAttributes = 100, 10, 8
+	maxUsageRows, maxUsageAttributes = 100, 8
 )
 
 // The URL parameters of the Usage page, in addition to the filter.
@@ -52,6 +51,9 @@ func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(htt
 			if value := r.URL.Query().Get(name); value != "" {
 				r.filter.options.Set(name, value)
 			}
+		}
+		if names := r.URL.Query()[compareParameter]; len(names) == 2 { // The page's form has a menu for each side.
+			r.filter.options.Set(compareParameter, strings.Join(names, ","))
 		}
 		if len(r.filter.options.Encode()) > maxFilterBytes {
 			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
@@ -164,17 +166,6 @@ type usageRow struct {
 	Series chartSeries
 	Name   link
 	Cells  []measureCell
-}
-
-// comparisonSummary shows a comparison of groups, such as Revisions. It keeps the baseline-candidate pairs with the
-// worst results.
-type comparisonSummary struct {
-	Currency     string
-	Pairs        []compare.Pair
-	OmittedPairs int
-	Notes        []string
-	// Values is "OLD,NEW" if the user chose two values of the group-by field to compare, and is otherwise empty.
-	Values string
 }
 
 func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
@@ -335,19 +326,8 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		view.CompareLinks = append(view.CompareLinks, r.filter.link("Compare by "+field, compareParameter, "true"))
 		return nil
 	}
-	if values == "true" {
-		values = ""
-	}
-	baseline, candidate, _ := strings.Cut(values, ",")
-	comparison, err := compare.New(r.Context(), r.querier, query, baseline, strings.TrimSpace(candidate), r.now)
-	if err != nil {
-		return err
-	}
-	pairs := comparison.Pairs[:min(len(comparison.Pairs), maxUsagePairs)]
-	view.Comparison = &comparisonSummary{Pairs: pairs, OmittedPairs: len(comparison.Pairs) - len(pairs)}
-	view.Comparison.Currency = comparison.Report.Currency()
-	view.Comparison.Notes, view.Comparison.Values = comparison.Notes(), values
-	return nil
+	view.Comparison, err = queryComparison(r, query, values)
+	return err
 }
 
 // checkGrouping fails for a misspelled attribute. The page itself offers the team's, even if no request has it.

@@ -118,29 +118,3 @@ func TestUsageRowLeadsPastItsPolls(t *testing.T) {
 		assertEqual(t, "requests of the "+name, len(c.get(p.find(pattern)).rowInputs()), 10)
 	}
 }
-
-func TestCompareShowsWhatServedSideBySide(t *testing.T) {
-	store := newStore()
-	serve := func(revision string, age time.Duration, durationMS int64) {
-		for _, x := range store.addHops(age, 300, "llama", "shop") {
-			x.Revision, x.DurationMS = revision, &durationMS
-		}
-	}
-	serve("shop-00001", 5*time.Hour, 50)
-	serve("shop-00002", 5*time.Hour, 50)
-	serve("shop-00002", 4*time.Hour, 500)
-	c := newClient(t, store)
-
-	const verdict = `<summary><span class="badge[^>]*>([^<]*)`
-	assertEqual(t, "verdict after the rollout", c.get("/usage?_by=revision").find(verdict),
-		"no difference while both served")
-	c.get("/usage?_by=revision").assertLacks(">no difference<")
-	for _, names := range []string{"shop-00001,shop-0002", "shop-0001,shop-00002", "a,b"} {
-		p := c.get("/usage?_by=revision&_compare=" + names)
-		p.assertContains("No such Revision")
-		p.assertLacks("oo few requests")
-	}
-	serve("shop-00003", time.Hour, 50)
-	assertEqual(t, "verdict after a switch", c.get("/usage?_by=revision&_compare=shop-00001,shop-00003").find(verdict),
-		"different times")
-}
