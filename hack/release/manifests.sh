@@ -46,5 +46,6 @@ write_manifest sample-deployment samples/deployment
 write_manifest sample-judge samples/judge/cluster.yaml
 write_manifest sample-gate samples/gate/{rbac,job}.yaml
 write_manifest sample-gate-argo-rollouts samples/gate/{rbac,argo-rollouts}.yaml
+write_manifest sample-gate-flagger samples/gate/{rbac,flagger}.yaml
 
 sed -n "s|.*image: \($KO_DOCKER_REPO/\)|\1|p" "$dist"/*.yaml | sort -u >"$dist/images.txt"
