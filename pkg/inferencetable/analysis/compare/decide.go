@@ -34,7 +34,7 @@ type decision struct {
 	compared     [2]steps
 	isSequential bool
 
-	// intervals counts the shared intervals. hasOutage is true if others were left out, because all requests failed.
+	// intervals counts the shared intervals. hasOutage is true if others were left out because of an outage.
 	intervals int
 	hasOutage bool
 	// setback is the most serious one, or nil.
@@ -131,6 +131,15 @@ func compareSplit(s steps, labels []Served, pairs int) (d decision, shared sampl
 	}
 	d.compared = [2]steps{shown, shown}
 	d.verdict, d.measures = evaluate(shown.sums(), shared, shared.rigor(pairs))
+	// A partial outage raises the rates of both sides, and the tolerances with them. The comparison without it can only
+	// make the verdict more serious, because the omitted failures may be the candidate's own.
+	if calm := withoutOutages(intervals); len(calm) < len(intervals) {
+		judged := standardize(calm)
+		verdict, measures := evaluate(shown.sums(), judged, judged.rigor(pairs))
+		if verdict != Better && comparePrecedence(verdict, d.verdict) < 0 {
+			d.verdict, d.measures, d.intervals, d.hasOutage, shared = verdict, measures, len(calm), true, judged
+		}
+	}
 	if d.verdict != Worse && d.intervals < minSharedIntervals {
 		d.verdict = TooFewRequests
 	}

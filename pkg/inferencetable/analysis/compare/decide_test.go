@@ -182,6 +182,15 @@ func TestRollouts(t *testing.T) {
 		"equal, and both share an outage": {
 			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(1)), split(600, 0.5, ok)}, "0", "no difference", "s",
 		},
+		"fails more, and both share a partial outage": {
+			200 * ms, []stage{usual, split(900, 0.5, fails(0.8)), usual}, "1", "in: failure rate", "s",
+		},
+		"equal, and both share a partial outage": {
+			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(0.8)), split(600, 0.5, ok)}, "0", "no difference", "s",
+		},
+		"fails alone for a moment of the split": {
+			200 * ms, []stage{split(600, 0.5, ok), {100, 0.5, ok, fails(1)}, split(600, 0.5, ok)}, "1", "in: failure rate", "s",
+		},
 		"slow answers, just promoted": {33 * ms, []stage{split(3000, 0.5, llm), alone(240, llm)}, "0", "", "s"},
 		"promoted, fails, rolled back": {
 			200 * ms, []stage{split(4000, 0.5, fails(0.03)), alone(25, fails(1)), old(200, fails(0.03))},
@@ -263,6 +272,19 @@ func TestRollouts(t *testing.T) {
 			if got, other := gate(t, laggingQuerier{querier, flushed}, table.EngineTrino); got != status || other.Verdict != pair.Verdict {
 				t.Errorf("%s, seed %d: Trino gives %q, and the embedded engine %q", name, seed, other.Summary, pair.Summary)
 			}
+		}
+	}
+}
+
+func TestOutageWithoutResponsesHidesNothing(t *testing.T) {
+	for want, lose := range map[string]func(*table.Exchange){
+		"1": func(x *table.Exchange) { x.Failed, x.Cancelled = new(true), "before_output" },
+		"2": func(x *table.Exchange) { x.Failed, x.DurationMS = nil, nil },
+	} {
+		rows := slices.Concat(steady("a-1", 600, 0, 600), steady("a-2", 570, 0, 600), steady("a-2", 30, 0, 600, lose),
+			steady("a-1", 300, 600, 900, lose), steady("a-2", 300, 600, 900, lose))
+		if status, pair := gate(t, rowQuerier{rows: rows}, table.EngineEmbedded); status != want {
+			t.Errorf("got status %s and %q, want %s", status, pair.Summary, want)
 		}
 	}
 }

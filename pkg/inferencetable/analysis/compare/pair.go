@@ -97,7 +97,7 @@ func (p Period) Caveat() string {
 	case p.IsSequential:
 		return "The two sides ran at different times, so a difference may have another cause."
 	case p.hasOutage:
-		return "The verdicts leave out the times in which every request to both sides failed."
+		return "The verdicts leave out the times of an outage."
 	default:
 		return ""
 	}

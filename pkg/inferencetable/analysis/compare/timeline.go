@@ -14,6 +14,9 @@ import (
 // changes of the traffic in a busy service, and have only one side's requests in a quiet one.
 const intervalRequests = 20
 
+// minOutageDrop is how far the success rate of an interval must be below the usual one to show an outage.
+const minOutageDrop = 0.2
+
 // timeline is all that [decide] knows about a pair.
 type timeline struct {
 	// steps ends at settled. The later requests are too young to have a response.
@@ -117,6 +120,34 @@ func (s steps) mixedIntervals() (intervals []steps) {
 		s, surplus = s[len(interval):], (surplus+interval.count((*step).logged))%intervalRequests
 	}
 	return intervals
+}
+
+// withoutOutages returns the intervals in which about as many requests succeeded as usual. It adds up both sides, so
+// that the choice favors neither.
+func withoutOutages(intervals []steps) []steps {
+	if len(intervals) == 0 {
+		return nil
+	}
+	rates := make([]float64, len(intervals))
+	for i, interval := range intervals {
+		var succeeded, requests float64
+		for _, step := range interval {
+			for side := range step.sides {
+				succeeded += step.sides[side].succeeded.weight
+				requests += step.sides[side].requests()
+			}
+		}
+		rates[i] = succeeded / requests
+	}
+	// The upper quartile is a usual rate even if an outage fills most of the time.
+	usual := slices.Sorted(slices.Values(rates))[3*len(rates)/4]
+	var calm []steps
+	for i, interval := range intervals {
+		if usual-rates[i] < minOutageDrop {
+			calm = append(calm, interval)
+		}
+	}
+	return calm
 }
 
 // standardize sums up intervals so that both sides have the same weight in each: n0*n1/(n0+n1), after Mantel and
