@@ -344,3 +344,19 @@ func TestReplayIsRecordedWithoutItsRow(t *testing.T) {
 		}
 	}
 }
+
+func TestTurnsThatADownloadAddsAreRecorded(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	for id, turn := range map[string]struct{ session, input string }{
+		"match": {"a", "Parcel"}, "added": {"a", "Thanks"}, "other": {"b", "Hello"},
+	} {
+		header := http.Header{"Ce-Sessionid": {turn.session}}
+		s.sendWith(header, "request", id, `{"messages":[{"role":"user","content":"`+turn.input+`"}]}`)
+		s.sendWith(header, "response", id, `{"choices":[{"message":{"content":"Yes"},"finish_reason":"stop"}]}`)
+	}
+	s.do(http.MethodGet, s.uiURL+"/download/chats?search=input:parcel", readerHeader(), "")
+	lines := s.takeReads(true)
+	if len(lines) != 1 || !slices.Equal(slices.Sorted(slices.Values(lines[0].IDs)), []string{"added", "match"}) {
+		t.Errorf("got %+v, want one line with the match and the added turn", lines)
+	}
+}

@@ -25,6 +25,9 @@ type Exporter struct {
 	Select func(table.Query) iter.Seq2[*table.Exchange, error]
 	// IsOnePerRequest says that Select yields only one hop of each request, which must then not be skipped for another.
 	IsOnePerRequest bool
+	// IsSelected reports whether Select yields an exchange that matches Filter, so that no hop is skipped for one that is
+	// not exported. It gets only [table.ShortColumns]. Nil means that Select yields all.
+	IsSelected func(*table.Exchange) bool
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
 	// Prices is the price list for the cost column of a spreadsheet. If it is nil, that column is omitted.

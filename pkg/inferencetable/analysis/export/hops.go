@@ -61,7 +61,7 @@ func (e *Exporter) withoutRepeats(
 				return false
 			}
 			for _, chain := range chains {
-				if x := chooseHop(chain); x == nil {
+				if x := e.chooseHop(chain); x == nil {
 					summary.skip(reasonRepeated, 1)
 				} else if !yield(x, nil) {
 					return false
@@ -93,11 +93,12 @@ func (e *Exporter) withoutRepeats(
 //
 // Scores go to the outermost hop, and labels name the ID that the client sent, so the result also has those of the hops
 // that it stands for.
-func chooseHop(chain hop.Chain) *table.Exchange {
+func (e *Exporter) chooseHop(chain hop.Chain) *table.Exchange {
 	x := chain.Hops[chain.Index]
 	chosen := *x
 	for i, other := range chain.Hops {
-		if i == chain.Index || !hop.Repeats(x, other) {
+		isLeftOut := e.IsSelected != nil && !e.IsSelected(other)
+		if i == chain.Index || isLeftOut || !hop.Repeats(x, other) {
 			continue
 		}
 		isPreferred := i > chain.Index

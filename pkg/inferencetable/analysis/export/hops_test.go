@@ -28,7 +28,8 @@ func TestChooseHop(t *testing.T) {
 			{Component: "transformer", RequestBytes: new(int64(9)), Scores: []table.Score{{Name: "fair", Label: "yes"}}},
 			{Component: test.innerComponent, RequestBytes: new(int64(9)), RequestOmitted: test.innerOmitted},
 		}
-		outer, inner := chooseHop(hop.Chain{Hops: hops}), chooseHop(hop.Chain{Hops: hops, Index: 1})
+		var e Exporter
+		outer, inner := e.chooseHop(hop.Chain{Hops: hops}), e.chooseHop(hop.Chain{Hops: hops, Index: 1})
 		if (outer != nil) != test.keepsOuter || (inner != nil) != test.keepsInner {
 			t.Errorf("%s: got the outer hop %v and the inner hop %v", name, outer, inner)
 		}
@@ -44,7 +45,8 @@ func TestChosenHopHasTheLowestWeight(t *testing.T) {
 		if test.outer > 1 {
 			hops[0].SampledRate = &test.outer
 		}
-		if got := chooseHop(hop.Chain{Hops: hops, Index: 1}); *cmp.Or(got.SampledRate, new(int64(1))) != test.want {
+		got := new(Exporter).chooseHop(hop.Chain{Hops: hops, Index: 1})
+		if *cmp.Or(got.SampledRate, new(int64(1))) != test.want {
 			t.Errorf("%+v: got the weight %d", test, *got.SampledRate)
 		}
 	}

@@ -32,6 +32,15 @@ func clauseCondition(clause []table.Comparison) condition {
 	if slices.Contains(table.IndexedColumns, columns[0]) {
 		compiled.lookup = clauseLookup(clause)
 	}
+	// A download names thousands of conversations, which are too many to try one by one for each row.
+	namesConversations := columns[0] == table.ConversationIDColumn && len(clause) > 1
+	if namesConversations && !slices.ContainsFunc(clause, table.Comparison.IsWildcard) {
+		isWanted := make(map[string]bool, len(clause))
+		for _, c := range clause {
+			isWanted[c.Value] = true
+		}
+		compiled.predicate = func(v table.Value) bool { return isWanted[v.Text] }
+	}
 	return compiled
 }
 

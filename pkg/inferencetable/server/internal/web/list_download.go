@@ -46,7 +46,8 @@ var downloadFormats = []downloadFormat{
 		"The same columns, but it alters texts: each is one line, and an apostrophe precedes what looks like a formula"},
 	{"evals", "evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
 	{"chats", "chats", ".jsonl", "Chats",
-		"Conversations for training, without failed or unfinished answers. Adds the turns that resend a searched word"},
+		"Conversations for training, without failed or unfinished answers. A text search selects conversations: " +
+			"their other turns are added if they meet the other conditions, and their answers have the weight 1 too"},
 	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
 }
 
@@ -78,16 +79,14 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	defer os.Remove(file.Name())
 	defer file.Close()
 
-	rows := 0
-	exporter := export.Exporter{
-		Querier:         r.querier,
-		Filter:          r.filter.Filter,
-		Prices:          s.prices,
-		Progress:        func() { rows++ },
-		IsOnePerRequest: r.filter.sort == costSort,
-		Select: func(query table.Query) iter.Seq2[*table.Exchange, error] {
-			return limitBytes(s.selectDownload(ctx, r, query, chosen), file)
-		},
+	exporter, err := s.newExporter(ctx, r, chosen)
+	if err != nil {
+		return fmt.Errorf("nothing was downloaded: %w", err)
+	}
+	rows, selectRows := 0, exporter.Select
+	exporter.Progress = func() { rows++ }
+	exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] {
+		return limitBytes(selectRows(query), file)
 	}
 	release := readlog.Hold(ctx)
 	summary, err := exporter.Write(ctx, chosen.Name, file, export.RowOptions{})
@@ -118,6 +117,31 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	_, _ = io.Copy(w, io.NewSectionReader(file, 0, size))
 	return nil
+}
+
+// newExporter returns an exporter of the listed requests. For chats after a search, it adds the other turns of their
+// conversations.
+func (s *Server) newExporter(ctx context.Context, r *request, chosen downloadFormat) (*export.Exporter, error) {
+	exporter := &export.Exporter{Querier: r.querier, Filter: r.filter.Filter, Prices: s.prices}
+	conditions, hasSearch := withoutSearch(r.filter.Filter)
+	if chosen.Name != "chats" || !hasSearch {
+		exporter.IsOnePerRequest = r.filter.sort == costSort
+		exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] {
+			return s.selectDownload(ctx, r, query, chosen)
+		}
+		return exporter, nil
+	}
+
+	chats := &chatSelection{querier: r.querier, filter: conditions, limit: downloadLimit(r.filter)}
+	exporter.Filter, exporter.IsSelected = conditions, chats.has
+	exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] { return chats.read(ctx, query) }
+	matches := table.Query{Filter: r.filter.Filter, Projection: table.ShortColumns}
+	if r.filter.sort == costSort {
+		return exporter, chats.find(ctx, table.Exchanges(s.searchMostExpensive(ctx, r, matches)))
+	}
+	// Unlike the list, include the turns that only resend the words: after a restart, they are another conversation.
+	matches.Sort, matches.Limit = r.filter.sort, chats.limit
+	return exporter, chats.find(ctx, r.querier.Select(ctx, matches))
 }
 
 // selectDownload yields the listed requests for a download, up to its row limit, with the columns that query selects.
