@@ -69,6 +69,17 @@ func (c *comparison) compareGenerations(a, b generation) {
 		c.compareValues("", a.text, b.text)
 	}
 	c.compareToolCalls(a.calls, b.calls)
+
+	switch {
+	case c.changed > 0 && b.isEmpty():
+		c.worst.severity = SeverityEmpty
+	case a.isEmpty() && c.worst.severity == SeverityLabel:
+		c.worst.severity = SeverityWording
+	}
+}
+
+func (g generation) isEmpty() bool {
+	return g.text == "" && len(g.calls) == 0
 }
 
 // compareToolCalls pairs each recorded call with an equal new one, or else with one of the same tool. It pairs the

@@ -81,9 +81,29 @@ func isRecovered(recorded, replayed *table.Exchange) bool {
 		if payload.ForPath(replayed.Path).Family() == payload.FamilyPredictive {
 			answer = jsonview.FirstField(answer, "predictions", "outputs", "explanations")
 		}
-		return !jsonview.IsEmpty(answer)
+		return !jsonview.IsEmpty(answer) && !hasOnlyNulls(answer, maxNullDepth)
 	}
 	return form != formEmpty && (form != formText || strings.HasPrefix(replayed.ResponseType, "text/csv"))
+}
+
+// maxNullDepth bounds the nesting that hasOnlyNulls examines, because each level reads the text again.
+const maxNullDepth = 8
+
+// hasOnlyNulls reports whether a value is null, or has elements that all are. An empty list is an answer, such as no
+// object in an image. Of a tensor, only the data counts.
+func hasOnlyNulls(value gjson.Result, depth int) (hasOnly bool) {
+	if value.Type != gjson.JSON || depth == 0 {
+		return value.Type == gjson.Null
+	}
+	if data := value.Get("data"); data.Exists() && value.Get("datatype").Exists() {
+		value = data
+	}
+	for _, element := range value.ForEach {
+		if hasOnly = hasOnlyNulls(element, depth-1); !hasOnly {
+			break
+		}
+	}
+	return hasOnly
 }
 
 // Failure is the reason why a request has no usable response.

@@ -27,9 +27,11 @@ const (
 	SeverityLabel
 	// SeverityToolCall means that a tool call was added or removed, or that its tool or arguments changed.
 	SeverityToolCall
+	// SeverityEmpty means that an LLM now answers with neither text nor a tool call.
+	SeverityEmpty
 )
 
-var severityNames = []string{"none", "binary", "wording", "number", "label", "tool call"}
+var severityNames = []string{"none", "binary", "wording", "number", "label", "tool call", "empty answer"}
 
 // String returns a phrase for a report, such as "tool call".
 func (s Severity) String() string {

@@ -162,7 +162,11 @@ func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
 
 // outcomeLabel is the word for an outcome in a replay's title, tabs and badges.
 func outcomeLabel(outcome string) string {
-	labels := map[string]string{replay.OutcomeFailedBefore: "failed both times", replay.OutcomeNew: "not compared"}
+	labels := map[string]string{
+		replay.OutcomeFailed:       "newly failed",
+		replay.OutcomeFailedBefore: "failed both times",
+		replay.OutcomeNew:          "not compared",
+	}
 	return cmp.Or(labels[outcome], outcome)
 }
 

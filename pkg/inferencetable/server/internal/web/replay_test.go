@@ -130,7 +130,7 @@ func compareShops(t *testing.T) (*memoryStore, page) {
 }
 
 func TestResultsAreRankedAndLinked(t *testing.T) {
-	const title = "shop-a → shop-b: 3 of 4 changed, 1 failed"
+	const title = "shop-a → shop-b: 3 of 4 changed, 1 newly failed"
 	store, report := compareShops(t)
 	c := newClient(t, store)
 

@@ -343,4 +343,5 @@ var changeVerdicts = map[replay.Severity]string{
 	replay.SeverityNumber:   "A number changed.",
 	replay.SeverityLabel:    "A label or a field changed.",
 	replay.SeverityToolCall: "A tool call changed.",
+	replay.SeverityEmpty:    "The new answer is empty.",
 }
