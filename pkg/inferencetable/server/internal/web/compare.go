@@ -173,6 +173,12 @@ func selectLatest(r *request) (latestExchanges, error) {
 	if r.filter.SkipsKept() {
 		latest.filter = latest.filter.WithoutKept()
 	}
+	// A relative range has moved on while the form was open, so extend it to the requests that the form has counted.
+	for _, shown := range r.PostForm["key"] {
+		if key, err := table.ParseKey(shown); err == nil && key.Time.Time().Before(latest.filter.Since) {
+			latest.filter.Since = key.Time.Time()
+		}
+	}
 	query := table.Query{Filter: latest.filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {

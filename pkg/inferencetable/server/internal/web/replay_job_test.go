@@ -215,3 +215,21 @@ func TestCompareSendsOnlyTheRequestsOfItsForm(t *testing.T) {
 	c.submit("/compare", values).assertContains("2 of 2", "data-has-results")
 	assertEqual(t, "requests", len(requests), 2)
 }
+
+func TestCompareSendsRequestsThatLeftTheRangeOfItsForm(t *testing.T) {
+	store, clock := newStore(newChat(-9000, "too old", "ok"), newChat(1, "a", "ok"), newChat(3000, "b", "ok")), now
+	options := web.Options{Store: store, Replays: store.replays, AllowLoopback: true, Now: func() time.Time { return clock }}
+	c := client{t: t, handler: web.New(options)}
+	keys := c.get("/compare?since=1h").findAll(`name="key" value="([^"]*)"`)
+
+	clock = now.Add(10 * time.Minute)
+	modelURL, requests := startRecorder(t, chatResponse("So"))
+	c.submit("/compare?since=1h", url.Values{"url": {modelURL}, "key": keys}).assertContains("2 of 2")
+	assertEqual(t, "requests", len(requests), 2)
+}
+
+func TestReplayNamesAnEmptyAnswer(t *testing.T) {
+	modelURL, _ := startRecorder(t, chatResponse(" "))
+	resend(t, newChat(1, "Why?", "Because."), url.Values{"url": {modelURL}}).
+		assertContains(">empty answer<", "The new answer is empty.")
+}

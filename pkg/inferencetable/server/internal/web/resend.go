@@ -162,7 +162,7 @@ func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
 
 // editableRequest returns the request body for a <textarea>, or "" if it is too long or the browser would corrupt it.
 func editableRequest(x *table.Exchange) string {
-	text := markup.IndentJSON(x.Request)
+	text := markup.IndentJSON(markup.UnescapeLetters(x.Request))
 	crlfs := strings.Count(text, "\r\n")
 	hasLoneCR := strings.Count(text, "\r") != crlfs
 	hasBothEndings := crlfs > 0 && strings.Count(text, "\n") != crlfs

@@ -353,3 +353,17 @@ func TestModelURL(t *testing.T) {
 		assertEqual(t, "command", command, "curl '"+tc.want+"' -X 'POST' "+headers)
 	}
 }
+
+func TestEditorShowsEscapedLetters(t *testing.T) {
+	// Only visible characters lose their escapes. A text about an escape, as in \\u6ce8, must keep its meaning.
+	const kept = `\\u6ce8 \u0022 \u202e \ud83d `
+	x := newExchange(1, chatPath, `{"messages":[{"role":"user","content":"\u6ce8\u6587 \ud83d\ude00 `+kept+`"}]}`, "")
+	shown := newClient(t, newStore(x)).get(pathOf(x) + "/resend").find(`<textarea[^>]*>\n(.*?)</textarea>`)
+	if !strings.Contains(shown, `"注文 😀 `+kept+`"`) {
+		t.Errorf("got the text %s", shown)
+	}
+
+	modelURL, requests := startRecorder(t, chatResponse("So"))
+	resend(t, x, url.Values{"url": {modelURL}, "request": {shown}})
+	assertEqual(t, "unedited request", (<-requests).Body, x.Request)
+}

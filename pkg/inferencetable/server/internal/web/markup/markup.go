@@ -10,10 +10,33 @@ package markup
 import (
 	"encoding/json"
 	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // MaxTextBytes bounds the text that a page shows of an exchange, or of a conversation. Users download the rest.
 const MaxTextBytes = 1 << 20
+
+// UnescapeLetters returns JSON with its visible non-ASCII characters in place of their escapes, and any other text
+// unchanged. Unlike [jsonview.Readable], it keeps the value of every string, so that the result can be sent to a model.
+func UnescapeLetters(text string) string {
+	if len(text) > MaxTextBytes || !strings.Contains(text, `\u`) || !json.Valid([]byte(text)) {
+		return text
+	}
+	var unescaped strings.Builder
+	for start := 0; start < len(text); {
+		char, end, _ := jsonview.ReadChar(text, start, 1) // The escapes are valid.
+		if char >= utf8.RuneSelf && char != utf8.RuneError && unicode.IsGraphic(char) {
+			unescaped.WriteRune(char)
+		} else {
+			unescaped.WriteString(text[start:end])
+		}
+		start = end
+	}
+	return unescaped.String()
+}
 
 // IndentJSON returns JSON in a readable form. It returns the text unchanged if it is not JSON, or if the result would
 // be too long to be shown in full, or mostly spaces.
