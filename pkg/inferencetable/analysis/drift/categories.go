@@ -99,20 +99,7 @@ func (c *comparison) categoryMeasures() []measure {
 	if v == nil {
 		return nil
 	}
-	unseen, gained := v.compare(c.current)
-	newCategories := measure{
-		reason: ReasonShifted,
-		size: func(d *distribution) float64 {
-			unseen, _ := v.compare(d)
-			return unseen - v.turnover
-		},
-		explain: func() (Condition, string) {
-			anyString := Condition{Operator: IsOther}
-			sentence := fmt.Sprintf("a new category in %s of rows, usually %s",
-				format.Percent(unseen*c.currentShare(anyString)), format.Percent(v.turnover*c.reference.share(anyString)))
-			return c.selectCategories(func(_, usual float64) bool { return usual == 0 }), sentence
-		},
-	}
+	_, gained := v.compare(c.current)
 	otherMix := measure{
 		reason: ReasonShifted,
 		size: func(d *distribution) float64 {
@@ -126,7 +113,49 @@ func (c *comparison) categoryMeasures() []measure {
 			return c.selectCategories(func(share, usual float64) bool { return share > usual }), sentence
 		},
 	}
-	return []measure{newCategories, otherMix}
+	return []measure{c.newCategoryMeasure(), otherMix}
+}
+
+// newCategoryMeasure returns the measure of the share of new categories. The column must have a vocabulary.
+func (c *comparison) newCategoryMeasure() measure {
+	v := c.vocabulary
+	return measure{
+		reason: ReasonShifted,
+		size: func(d *distribution) float64 {
+			unseen, _ := v.compare(d)
+			return unseen - v.turnover
+		},
+		explain: func() (Condition, string) {
+			unseen, _ := v.compare(c.current)
+			anyString := Condition{Operator: IsOther}
+			sentence := fmt.Sprintf("a new category in %s of rows, usually %s",
+				format.Percent(unseen*c.currentShare(anyString)), format.Percent(v.turnover*c.reference.share(anyString)))
+			return c.selectCategories(func(_, usual float64) bool { return usual == 0 }), sentence
+		},
+	}
+}
+
+// isOneOfNewCategories reports whether a condition names a new category, and so misses the rows of other new ones. A few
+// outliers do not count, so that a column that is stuck at one value is still described as that.
+func (c *comparison) isOneOfNewCategories(condition Condition) bool {
+	const maxMissedShare = 0.1
+
+	if c.vocabulary == nil || condition.Operator != IsCategory || c.current.strings == 0 {
+		return false
+	}
+	named := float64(c.current.count(condition)) / float64(c.current.strings)
+	isNew := c.vocabulary.counts[hashCategory(condition.Categories[0])] == 0
+	return isNew && named < (1-maxMissedShare)*c.newCategoryMeasure().size(c.current)
+}
+
+// hasUnprovenCategories reports whether new categories are common enough for drift, but the samples too small to tell.
+func (c *comparison) hasUnprovenCategories() bool {
+	if c.vocabulary == nil {
+		return false
+	}
+	m := c.newCategoryMeasure()
+	size := m.size(c.current) * c.currentShare(Condition{Operator: IsOther})
+	return size > max(minChange, variationFactor*c.vocabulary.turnover) && size <= c.noise(m)
 }
 
 // selectCategories returns a condition that matches the current period's common categories for which hasGrown is true.

@@ -510,3 +510,43 @@ func TestSampleIsBounded(t *testing.T) {
 		t.Errorf("got %s with %d findings", report.Verdict, len(report.Findings))
 	}
 }
+
+func TestCompareReportsAllNewCategories(t *testing.T) {
+	usual := cycle("de", "fr", "it")
+	// with replaces the first rows.
+	with := func(counts ...int) generator {
+		return func(i int) drift.Value {
+			end := 0
+			for category, count := range counts {
+				if end += count; i < end {
+					return drift.Category("new-" + strconv.Itoa(category))
+				}
+			}
+			return usual(i)
+		}
+	}
+	for name, test := range map[string]struct {
+		rows     int
+		current  generator
+		sentence string
+		// matches is 0 unless the column has drifted.
+		matches int
+	}{
+		"several":      {1000, with(120, 60, 50), "a new category in 23 % of rows, usually 0 %", 230},
+		"several rare": {1000, with(30, 5, 5), "a new category in 4 % of rows, usually 0 %", 40},
+		"one":          {1000, with(120), `equal to "new-0" in 12 % of rows, usually 0 %`, 120},
+		"an outlier":   {1000, with(700, 1), `stuck at "new-0" in 70 % of rows, usually 0 %`, 700},
+		"too few rows": {204, with(3, 3, 3, 3, 3, 3, 3, 2), "a new category in 11 % of rows, usually 0 %; too few rows", 0},
+		"too rare":     {204, with(1, 1), "as usual", 0},
+	} {
+		history := summarizeDays(7, test.rows, usual)
+		got := onlyFinding(t, drift.Compare(summarizeColumn(test.rows, 1, test.current), history))
+		matches := 0
+		if got.Verdict == drift.Drifted {
+			matches = countMatches(*got.Condition, test.rows, test.current)
+		}
+		if !strings.HasPrefix(got.Sentence, test.sentence) || matches != test.matches {
+			t.Errorf("%s: got %q for %d rows, want %q for %d", name, got.Sentence, matches, test.sentence, test.matches)
+		}
+	}
+}

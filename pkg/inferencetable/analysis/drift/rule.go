@@ -153,6 +153,9 @@ func (c *comparison) evaluate() Finding {
 		if c.current.batchSize > 1.5 && min(c.current.rows, c.reference.sum(allRows)) >= 200 {
 			finding.Sentence = "too few requests to tell, because the rows of a request are alike"
 		}
+	case c.hasUnprovenCategories():
+		_, sentence := c.newCategoryMeasure().explain()
+		finding.Sentence = sentence + "; too few rows to call it drift"
 	case isVolatile:
 		finding.Sentence = "within its usual variation, which is wide"
 	case c.current.numbers == 0 && c.vocabulary == nil:
@@ -181,6 +184,9 @@ func (c *comparison) threshold(m measure) float64 {
 func (c *comparison) drifted(m measure, found change) Finding {
 	if value, isCause := c.findStuckCause(m, found.condition); isCause {
 		m, found.condition = stuckMeasure, value
+	}
+	if c.isOneOfNewCategories(found.condition) {
+		m = c.newCategoryMeasure()
 	}
 	finding := Finding{Verdict: Drifted, Condition: &found.condition, Histogram: c.histogram()}
 	if m.explain != nil {
