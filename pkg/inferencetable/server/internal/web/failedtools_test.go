@@ -18,6 +18,12 @@ func TestFailedToolsOfEachAPI(t *testing.T) {
 		gemini = `{"contents":[{"role":"user","parts":[{"text":"Go"}]},` +
 			`{"role":"model","parts":[{"functionCall":{"name":"ask","args":{}}}]},` +
 			`{"role":"user","parts":[{"functionResponse":{"name":"ask","response":@}}]}]}`
+		chat = `{"messages":[{"role":"user","content":"Go"},{"role":"assistant","tool_calls":[{"id":"a",` +
+			`"type":"function","function":{"name":"ask","arguments":"{}"}}]},{"role":"tool","tool_call_id":"a","content":@}]}`
+		input = `{"input":[{"role":"user","content":"Go"},{"type":"function_call","call_id":"a","name":"ask",` +
+			`"arguments":"{}"},{"type":"function_call_output","call_id":"a","output":@}]}`
+		output  = `{"object":"response","output":[{"type":"message","content":[{"type":"output_text","text":"OK"}]}]}`
+		expired = `{"error": "card expired"}`
 	)
 	tests := map[string]struct{ path, request, response, failure, success string }{
 		"Responses": {"/v1/responses", `{"input":"Go"}`, responses,
@@ -25,6 +31,11 @@ func TestFailedToolsOfEachAPI(t *testing.T) {
 		"Anthropic": {"/v1/messages", chatRequest("Go"), anthropic,
 			`{"type":"web_search_tool_result_error","error_code":"unavailable"}`,
 			`[{"type":"web_search_result","title":"error"}]`},
+		"chat completions": {chatPath, chat, chatResponse("OK"), quoteJSON(expired), quoteJSON(`{"error":null,"paid":1}`)},
+		"a measurement": {chatPath, chat, chatResponse("OK"),
+			quoteJSON(`{"error":{"code":402}}`), quoteJSON(`{"mean":3,"error":0.2}`)},
+		"Responses with a function": {"/v1/responses", input, output,
+			quoteJSON(expired), quoteJSON(`{"log":[{"error":"card expired"}]}`)},
 		"Gemini": {"/v1beta/models/m:generateContent", gemini, `{"candidates":[{"content":{"parts":[{"text":"OK"}]}}]}`,
 			`{"error":{"code":504}}`, `{"output":"fine","error":null}`},
 	}
