@@ -379,3 +379,17 @@ func TestFeatureListsAllItsRequests(t *testing.T) {
 	all := slices.Sorted(slices.Values(append(requests(latest), requests(older)...)))
 	assertEqual(t, "listed and distinct requests", []int{len(all), len(slices.Compact(all))}, []int{140, 140})
 }
+
+func TestHistogramOfNumbersHasOneLabelForTexts(t *testing.T) {
+	store := newStore()
+	for n := range 200 {
+		value := fmt.Sprint(300 + n)
+		if n%5 == 0 {
+			value = `"` + value + `,5"`
+		}
+		store.rows = append(store.rows, newBatch(time.Duration(n+1)*time.Second, []string{"[" + value + "]"}, []string{"1"}))
+	}
+	labels := page{body: newClient(t, store).get("/features").find(`(<svg class="histogram".*?</svg>)`)}.
+		findAll(`<text[^>]*y="65"[^>]*>(.*?)</text>`)
+	assertEqual(t, "labels", labels, []string{"320", "360", "400", "440", "480", "text", "missing"})
+}

@@ -8,6 +8,7 @@ package web
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -95,8 +96,22 @@ func drawBar(path *strings.Builder, center, width, fraction float64) {
 	}
 }
 
-// newAxisLabels labels each category, and as many numbers as fit. The label of a range is at its lower edge.
+// newAxisLabels labels each category, and as many numbers as fit. The label of a range is at its lower edge. Categories
+// that follow numbers share one label if their own do not fit.
 func newAxisLabels(bins []drift.Bin, slotWidth float64) []axisLabel {
+	isCategory := func(bin drift.Bin) bool { return bin.Condition.Operator != drift.InRange }
+	isCut := func(bin drift.Bin) bool { return fitLabel(bin.Label, slotWidth) != bin.Label }
+	first := slices.IndexFunc(bins, isCategory)
+	if first <= 0 || !slices.ContainsFunc(bins[first:], isCut) {
+		return placeLabels(bins, slotWidth, valuesRight+characterWidth)
+	}
+	const text = "text"
+	center := min(plotLeft+float64(first+len(bins))/2*slotWidth, valuesRight+characterWidth-textWidth(text)/2)
+	return append(placeLabels(bins[:first], slotWidth, center-textWidth(text)/2), axisLabel{X: int(center), Text: text})
+}
+
+// placeLabels returns the labels that fit before the position right.
+func placeLabels(bins []drift.Bin, slotWidth, right float64) []axisLabel {
 	// Space the numeric labels evenly, by the width of the widest label.
 	numberWidth := 0.0
 	for _, bin := range bins {
@@ -122,7 +137,7 @@ func newAxisLabels(bins []drift.Bin, slotWidth float64) []axisLabel {
 		}
 
 		half := (width + characterWidth) / 2
-		if center-half >= free && center+half <= valuesRight+characterWidth {
+		if center-half >= free && center+half <= right {
 			labels = append(labels, axisLabel{X: int(center), Text: text})
 			free = center + half
 		}

@@ -154,10 +154,6 @@ func newModelRow(
 	for _, check := range analyses.drifted[key] {
 		row.Drift = append(row.Drift, newDriftLabel(check))
 	}
-	if len(row.Drift) > 0 {
-		// The page's time range is another comparison, which could contradict the label.
-		row.FeaturesURL = row.Drift[0].URL
-	}
 	switch {
 	case service.LastRequest == 0:
 		row.RequestsURL = row.Missing.URL

@@ -269,7 +269,9 @@ func TestModelsMarkDriftOnlyForTheTeamOfTheVerdict(t *testing.T) {
 		[]string{"failing", "just-broken", "a-well", "no-rows"})
 	assertEqual(t, "labels", p.findAll(`Drifted</span>\s*<a[^>]*>([^<]*)`), []string{"2 features or outputs, as of "})
 	week := operator.get("/models?since=7d")
-	assertEqual(t, "link", week.find(`href="([^"]*)">Features</a> `), week.find(`Drifted</span>\s*<a href="([^"]*)"`))
+	assertEqual(t, "link", week.find(`href="([^"]*)">Features</a> `), "/features?namespace=default&service=a-well&since=7d")
+	assertEqual(t, "start of the label's link", week.find(`Drifted</span>\s*<a href="[^"]*;since=([^&]*)`),
+		"2026-12-21T00%3A00%3A00Z")
 	operator.get("/models?since=2026-12-19&until=2026-12-20").assertLacks("Drifted")
 	newTeamClient(t, store, options, "risk").get("/models").assertContains("Drifted")
 	// This team uses the same service.
@@ -322,7 +324,8 @@ func TestModelsCountEmptyBodiesAsUsageDoes(t *testing.T) {
 	c := newClient(t, store)
 	p := c.get("/models")
 
-	p.assertContains("10</a> <small>and 200 with an empty body", "20</a> <small>with an empty body")
+	assertEqual(t, "notes", p.findAll(`</svg> <small class="empty-bodies">([^<]*)`),
+		[]string{"with an empty body", "and 200 with an empty body"})
 	for label, want := range map[string]int{"40 % of 10 requests failed": 4, "15 % of 20 requests failed": 3} {
 		assertEqual(t, label, len(c.get(p.find(`href="([^"]*)">`+label)).rowInputs()), want)
 	}
