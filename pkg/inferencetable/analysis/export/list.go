@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -226,11 +227,23 @@ func newListColumns(prices *usage.Prices, scores, attributes []string) []listCol
 	for _, name := range attributes {
 		hasColumn := slices.ContainsFunc(table.Columns, func(c *table.Column) bool { return c.Attribute == name })
 		if !hasColumn && name != table.FeatureNamesAttribute {
-			value := func(x listRow) any { return x.Metadata[name] }
+			value := func(x listRow) any { return attributeCell(x.Metadata[name]) }
 			columns = append(columns, listColumn{table.MetadataField(name), value})
 		}
 	}
 	return columns
+}
+
+// attributeCell returns a number if a spreadsheet shows it with the same digits. IDs such as 007 and versions such as
+// 1.10 stay texts.
+func attributeCell(value string) any {
+	const firstWithExponent = 1e11 // In Excel's format General.
+
+	parsed, isNumber := table.ParseNumber(value)
+	if isNumber && math.Abs(parsed) < firstWithExponent && strconv.FormatFloat(parsed, 'f', -1, 64) == value {
+		return number(value)
+	}
+	return value
 }
 
 func storedColumns(names ...string) []listColumn {
