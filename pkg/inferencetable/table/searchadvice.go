@@ -22,6 +22,8 @@ var (
 	parenthesisPattern = regexp.MustCompile(`^\((?:[\pL"“„(]|$)`)
 	colonPattern       = regexp.MustCompile(`^([A-Za-z_]+|score\.[\w.-]+):(.+)`)
 	plainValuePattern  = regexp.MustCompile(`^(?:\pL+$|["“„])`)
+	// spacedComparisonPattern matches a comparison with a number that has become words, as permille > 800 does.
+	spacedComparisonPattern = regexp.MustCompile(`(?:^|\s)(` + fieldSyntax + `)\s*(!=|<=|>=|=|<|>)\s*(-?\d\S*)`)
 )
 
 // checkWords refuses a [Filter.Search] with an operator of another search engine, and names the form that works.
@@ -140,6 +142,9 @@ func (f Filter) likelyReasons() string {
 		case c.Field == "status", c.Field == "failed":
 			events["outcome"] = true
 		}
+	}
+	if match := spacedComparisonPattern.FindStringSubmatch(f.Search); match != nil {
+		reasons += fmt.Sprintf(" To compare an attribute, leave out the spaces: %.200s.", strings.Join(match[1:], ""))
 	}
 	if len(events) > 1 {
 		reasons += " All conditions must hold for one turn of a conversation, so try them one at a time."

@@ -105,17 +105,33 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 }
 
 // chooseTokensBy returns the attribute team if it exists, or else the first of the user's own attributes that is not
-// also a column.
-func chooseTokensBy(attributes []string) string {
+// also a column. It skips an attribute that is a number in one of the rows, because that is a measurement or an ID.
+func chooseTokensBy(attributes []string, rows []*table.Exchange) string {
 	if slices.Contains(attributes, "team") {
 		return "team"
 	}
 	for _, attribute := range attributes {
-		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) {
+		hasNumber := slices.ContainsFunc(rows, func(x *table.Exchange) bool {
+			_, isNumber := table.ParseNumber(x.Metadata[attribute])
+			return isNumber
+		})
+		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) && !hasNumber {
 			return attribute
 		}
 	}
 	return defaultTokensBy
+}
+
+// sampleLatest returns the latest rows of the period, for chooseTokensBy. It ignores errors, which affect only a default.
+func sampleLatest(r *request) (rows []*table.Exchange) {
+	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
+	query := table.Query{Filter: period, Projection: table.ShortColumns, Limit: rowsPerPage}
+	for x, err := range r.querier.Select(r.Context(), query) {
+		if err == nil {
+			rows = append(rows, x)
+		}
+	}
+	return rows
 }
 
 // newCard returns a summary chart with the measure's name and total. The caller adds the series.
@@ -214,6 +230,9 @@ func newTokenChart(axis *timeAxis, report *usage.Report, steps []usage.Totals) c
 	})
 	for rank, group := range groups[:min(len(groups), maxTokenGroups)] {
 		series := newGroupSeries(rank, []string{group}).measured(usage.Tokens, axis.totals(report, group))
+		if _, isNumber := table.ParseNumber(group); isNumber {
+			series.Legend += ":" // Two numbers in a row would read as one.
+		}
 		series.Legend += " " + usage.Tokens.Format(tokens[group])
 		view.Series = append(view.Series, series)
 	}

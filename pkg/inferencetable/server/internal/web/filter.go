@@ -37,6 +37,8 @@ type urlFilter struct {
 	options url.Values
 	// position has the pairs of URL parameters that select a page of the list.
 	position []string
+	// paused and chosenRange are the values of pausedParameter and chosenRangeParameter.
+	paused, chosenRange string
 }
 
 // parseURLFilter parses a page's conditions, time range and _sort. It ignores other parameters that start with "_".
@@ -48,8 +50,10 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 
 	var err error
 	filter := urlFilter{parameters: parameters, page: "/"}
-	if before, since := query.Get(beforeParameter), query.Get(pausedParameter); len(before+since) < maxFilterBytes {
-		filter.position = []string{beforeParameter, before, pausedParameter, since}
+	before, paused, chosenRange := query.Get(beforeParameter), query.Get(pausedParameter), query.Get(chosenRangeParameter)
+	if len(before+paused+chosenRange) < maxFilterBytes {
+		filter.position = []string{beforeParameter, before, pausedParameter, paused, chosenRangeParameter, chosenRange}
+		filter.paused, filter.chosenRange = paused, chosenRange
 	}
 	if filter.period, err = parseTimeRange(parameters, now); err != nil {
 		return filter, err
@@ -176,7 +180,18 @@ func newFilterLink(label, pageURL string, isCurrent bool) link {
 
 // link returns a link to the page with one parameter changed.
 func (f urlFilter) link(label, name, value string) link {
-	return newFilterLink(label, f.url(f.page, name, value), f.parameters.Get(name) == value)
+	return newFilterLink(label, f.forNewList().url(f.page, name, value), f.parameters.Get(name) == value)
+}
+
+// anyValueLink returns a link that removes all conditions on a field.
+func (f urlFilter) anyValueLink(field string) link {
+	var pairs []string
+	for name := range f.parameters {
+		if table.ParameterComparison(name, "").Field == field {
+			pairs = append(pairs, name, "")
+		}
+	}
+	return newFilterLink("any", f.forNewList().url(f.page, pairs...), len(pairs) == 0)
 }
 
 // toggle returns a link that adds a value to the selected values of a field, or removes it.
@@ -191,7 +206,7 @@ func (f urlFilter) toggle(field, value string) link {
 	if len(values) == 0 {
 		delete(f.parameters, field)
 	}
-	return newFilterLink(usage.ValueLabel(value), f.url(f.page), isCurrent)
+	return newFilterLink(usage.ValueLabel(value), f.forNewList().url(f.page), isCurrent)
 }
 
 // attributeField returns the field that filters by a metadata attribute. For userid that is the column user_id.
@@ -232,8 +247,9 @@ type filterForm struct {
 }
 
 type fieldMenu struct {
-	Name   string
-	Values []string
+	Name string
+	// Values are the alternatives that the field must equal, and Comparisons its other conditions, such as ">800".
+	Values, Comparisons []string
 	// ValuesURL loads the menu's values. The browser first updates it with the current text of the search box.
 	ValuesURL string
 }
@@ -252,6 +268,12 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	}
 
 	others := append(slices.Collect(maps.Keys(filter.Where)), fields...)
+	comparisons := make(map[string][]string)
+	for _, c := range filter.Comparisons {
+		if !c.Operator.SearchesText() && c.Field != table.TimeColumn.Name {
+			others, comparisons[c.Field] = append(others, c.Field), append(comparisons[c.Field], string(c.Operator)+c.Value)
+		}
+	}
 	for _, attribute := range attributes {
 		others = append(others, attributeField(attribute))
 	}
@@ -261,9 +283,10 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	for _, name := range slices.Concat(commonFields, slices.Compact(others)) {
 		path := strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)
 		form.Fields = append(form.Fields, fieldMenu{
-			Name:      name,
-			Values:    filter.parameters[name],
-			ValuesURL: cleared.url(path, table.SearchParameter, form.Text, sortParameter, filter.sort.String()),
+			Name:        name,
+			Values:      filter.parameters[name],
+			Comparisons: comparisons[name],
+			ValuesURL:   cleared.url(path, table.SearchParameter, form.Text, sortParameter, filter.sort.String()),
 		})
 	}
 	return form

@@ -37,8 +37,9 @@ func TestPauseHoldsAPointInTime(t *testing.T) {
 	assertEqual(t, "link to resume", reloaded.find(`id="pause" href="([^"]*)"`), "/?since=2h")
 
 	reloaded.assertContains(`type="hidden" name="_paused" value="2h"`)
+	service := reloaded.find(`href="([^"]*)"[^>]*>my-model<`)
 	menu := c.get(reloaded.find(`hx-get="(/values/status[^"]*)"`))
-	for _, target := range []string{reloaded.headerURL("Latency"), menu.find(`href="([^"]*)">200`)} {
+	for _, target := range []string{reloaded.headerURL("Latency"), menu.find(`href="([^"]*)">200`), service} {
 		c.get(target).assertContains(">Paused<")
 	}
 	c.get(reloaded.find(`href="([^"]*)">Last hour`)).assertContains(">Live<")
@@ -112,7 +113,9 @@ func TestCompareLeavesOutEarlierReplays(t *testing.T) {
 }
 
 func TestCompareSurvivesDroppedConnections(t *testing.T) {
-	for dropped, want := range map[int64]string{1: "0 of 4 changed, 1 failed", 4: "0 of 1 changed, 4 failed", 5: ""} {
+	for dropped, want := range map[int64]string{
+		1: "0 of 4 changed, 1 newly failed", 4: "0 of 1 changed, 4 newly failed", 5: "",
+	} {
 		var count atomic.Int64
 		modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) {
 			if count.Add(1) <= dropped {

@@ -150,10 +150,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newListView(r.filter, query, page, isPaused)
-	if isPaused {
-		view.ToggleURL, view.Headers = resumedURL(r), newSortHeaders(r.keepingPause())
-		view.IsPaused = !r.URL.Query().Has(beforeParameter)
-	}
+	view.IsPaused = isPaused && !r.URL.Query().Has(beforeParameter)
 	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.filter, hits[row.Latest])
@@ -171,9 +168,8 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 	view.HasPrices = s.prices != nil
 	if next := cmp.Or(sortedNext, formatKey(page.Next)); next != "" {
-		// A further page is paused, so that it knows the range to go back to.
-		since := cmp.Or(r.URL.Query().Get(pausedParameter), r.filter.period.since, pausedByDefault)
-		view.OlderURL = r.filter.url("/", append(pinned, beforeParameter, next, pausedParameter, since)...)
+		position := append(r.filter.laterPageParameters(), beforeParameter, next)
+		view.OlderURL = r.filter.url("/", append(pinned, position...)...)
 	}
 	if len(page.Conversations) == 0 {
 		view.EmptyMessage = explainEmptyList(r)
@@ -332,9 +328,9 @@ func explainEmptyList(r *request) string {
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
 	view := listView{
 		URL:         filter.url("/"),
-		ToggleURL:   filter.url("/", table.UntilParameter, "", sortParameter, ""),
+		ToggleURL:   filter.latestURL(),
 		TotalURL:    filter.url("/total"),
-		Headers:     newSortHeaders(filter),
+		Headers:     newSortHeaders(filter.forNewList()),
 		IsByCost:    filter.sort == costSort,
 		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
 		Unreadable:  newUnreadableView(page.Unreadable),
@@ -344,10 +340,11 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
 		view.TotalURL = filter.url("/total", liveParameter, "true")
 	}
+	var listed []*table.Exchange
 	for _, conversation := range page.Conversations {
-		view.Rows = append(view.Rows, newListRow(filter, conversation))
+		view.Rows, listed = append(view.Rows, newListRow(filter, conversation)), append(listed, conversation.Latest)
 	}
-	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(commonAttributes(page.Conversations)))
+	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(commonAttributes(page.Conversations), listed))
 	return view
 }
 
@@ -380,7 +377,7 @@ func newListForm(r *request, rows []table.Conversation) filterForm {
 			scoreFields = append(scoreFields, table.ScorePrefix+name)
 		}
 	}
-	form := newFilterForm(r.keepingPause(), commonAttributes(rows), scoreFields...)
+	form := newFilterForm(r.filter.forNewList(), commonAttributes(rows), scoreFields...)
 	form.Sort = r.filter.sort.String()
 	return form
 }

@@ -431,3 +431,34 @@ func TestListShowsOnlyNumbersThatWerePredicted(t *testing.T) {
 		}
 	}
 }
+
+func TestNumericAttribute(t *testing.T) {
+	store := newStore()
+	for n, permille := range []string{"999", "12"} {
+		x := newTurn(n, "", permille, "ok")
+		x.Model, x.Metadata = "llama", map[string]string{"permille": permille}
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+
+	list := c.get("/?search=" + url.QueryEscape("permille>800 permille<=1000 status=200"))
+	list.assertContains(`title="permille">permille <b>&lt;=1000</b> <b>&gt;800</b>`)
+	menu := c.get(list.find(`hx-get="(/values/permille[^"]*)"`))
+	assertEqual(t, "any, which is not selected", menu.find(`href="([^"]*)">any<`), "/?status=200")
+	c.get("/values/permille").assertContains(`aria-current="true">any<`)
+
+	c.get(c.get("/").find(`hx-get="(/charts[^"]*)"`)).assertContains("Tokens by model")
+	assertEqual(t, "groups of Usage", c.get("/usage").findAll(usageRowPattern), []string{"llama"})
+	c.get("/charts?_tokens_by=permille").assertContains("999: 11")
+
+	c.get("/?search=" + url.QueryEscape("permille > 800")).assertContains("leave out the spaces: permille&gt;800.")
+	c.get("/?search=" + url.QueryEscape("permille 800")).assertLacks("leave out the spaces")
+}
+
+func TestSearchForARealValueExplainsPseudonyms(t *testing.T) {
+	x := newChat(1, "Hello", "Hi")
+	x.UserID = "psn_4f0bbd1c_65644e8578c37361915cf3ef79f4dbdb"
+	c := newClient(t, newStore(x))
+	c.get("/total?user_id=ada@example.com").assertContains("4f0bbd1c", "search box takes the pseudonym", "HMAC-SHA-256")
+	c.get("/total?user_id=" + x.UserID).assertLacks("pseudonym")
+}

@@ -97,3 +97,42 @@ func TestCSVOmitsTheNoteOfAWithdrawnVote(t *testing.T) {
 	file.assertContains("kind")
 	file.assertLacks("rude")
 }
+
+func TestNewSearchOnALaterPageHasTheChosenRange(t *testing.T) {
+	for _, chosen := range []string{"", "since=2h", "since=2h&until=2100-01-01T00%3A00%3A00Z"} {
+		store := newStore()
+		for n := range 110 {
+			store.rows = append(store.rows, newChat(n, strconv.Itoa(n), "ok"))
+		}
+		c := newClient(t, store)
+		second := c.get(c.get("/?" + chosen).nextURL())
+		store.rows = append(store.rows, newChat(200, "later", "ok"))
+
+		for _, p := range []page{second, c.get(second.nextURL())} {
+			submitted := url.Values{}
+			form := page{body: p.find(`<form class="filter"(.*?)</form>`)}
+			for _, field := range form.findAll(`type="hidden" name="([^>]*)">`) {
+				name, value, _ := strings.Cut(field, `" value="`)
+				submitted.Add(name, value)
+			}
+			assertEqual(t, "range of the form", submitted.Encode(), chosen)
+
+			menu := c.get(p.find(`hx-get="(/values/status[^"]*)"`))
+			for _, link := range []string{
+				menu.find(`href="([^"]*)">200`), p.find(`href="([^"]*)"[^>]*>my-model<`), p.headerURL("Latency"),
+			} {
+				assertEqual(t, link, c.get(link).rowInputs()[0], "later")
+			}
+		}
+	}
+}
+
+func TestLaterPageOfAPausedListStaysPaused(t *testing.T) {
+	store := newStore()
+	for n := range 60 {
+		store.rows = append(store.rows, newChat(n, strconv.Itoa(n), "ok"))
+	}
+	c := newClient(t, store)
+	second := c.get(c.get("/?since=2h&_paused=true").nextURL())
+	second.assertContains(`type="hidden" name="_paused" value="2h"`, `href="/?since=2h">Show the latest`)
+}

@@ -8,6 +8,7 @@ package web
 import (
 	"cmp"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -36,21 +37,34 @@ func (f urlFilter) fixedSince() string {
 	return f.Since.Truncate(time.Millisecond).Format(time.RFC3339Nano)
 }
 
-// keepingPause returns the request's filter for the links and forms that change its conditions or its order. Those that
-// change the time range end the pause.
-func (r *request) keepingPause() urlFilter {
-	filter := r.filter
-	if since, isPaused := r.URL.Query()[pausedParameter]; isPaused {
-		filter.options = url.Values{pausedParameter: since}
+// chosenRangeParameter has the range that the user chose, as SINCE/UNTIL, on a later page of a list that is not paused.
+// The page itself has a fixed range, so that it continues the pages before it.
+const chosenRangeParameter = "_range"
+
+// laterPageParameters returns the pair of URL parameters by which a later page of the list finds its way back.
+func (f urlFilter) laterPageParameters() []string {
+	if f.paused != "" {
+		return []string{pausedParameter, f.paused}
 	}
-	return filter
+	return []string{chosenRangeParameter, cmp.Or(f.chosenRange, f.period.since+"/"+f.period.until)}
 }
 
-// resumedURL returns the live list with the range that it had before the pause.
-func resumedURL(r *request) string {
-	since := r.URL.Query().Get(pausedParameter)
+// forNewList returns the filter for the links and forms that change its conditions or its order. They keep a pause, but
+// not a range that was fixed only for a later page. Those that change the time range end the pause.
+func (f urlFilter) forNewList() urlFilter {
+	if f.paused != "" {
+		f.options = url.Values{pausedParameter: {f.paused}}
+	} else if f.chosenRange != "" {
+		f.period.since, f.period.until, _ = strings.Cut(f.chosenRange, "/")
+	}
+	return f
+}
+
+// latestURL returns the live list with the start that it had before a pause or a later page.
+func (f urlFilter) latestURL() string {
+	since := cmp.Or(f.paused, f.forNewList().period.since)
 	if since == pausedByDefault {
 		since = ""
 	}
-	return r.filter.url("/", table.SinceParameter, since, table.UntilParameter, "", sortParameter, "")
+	return f.url("/", table.SinceParameter, since, table.UntilParameter, "", sortParameter, "")
 }

@@ -54,7 +54,6 @@ func splitTools(sets []table.Group) []table.Group {
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
-	r.filter = r.keepingPause()
 	filter := r.filter.bounded(r.now).With(field, "")
 	groupBy := field
 	if columns := table.ParseField(field).Columns; len(columns) > 1 {
@@ -73,7 +72,7 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 
 	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]
 	view := valuesView{
-		Options:       []valueOption{{link: r.filter.link("any", field, "")}},
+		Options:       []valueOption{{link: r.filter.anyValueLink(field)}},
 		Omitted:       len(counts.Groups) - len(shown),
 		IsTruncated:   len(counts.Others) > 0,
 		CompleteUntil: completeUntil(counts),
