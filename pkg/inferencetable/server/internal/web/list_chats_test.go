@@ -74,7 +74,8 @@ func TestAddedTurnsMeetAllOtherConditions(t *testing.T) {
 
 	// Conditions and negated texts select single turns, and so do the other formats.
 	assertEqual(t, "condition", c.get("/download/chats?duration_ms=9000").trainedAnswers(), []string{"c"})
-	assertEqual(t, "negation", c.get("/download/chats?search=output!:sorry").trainedAnswers(), strings.Fields("b c e f g h i"))
+	negated := c.get("/download/chats?search=output!:sorry")
+	assertEqual(t, "negation", negated.trainedAnswers(), strings.Fields("b c e f g h i"))
 	assertEqual(t, "test cases", c.get("/download/evals?search=zeppelin").questions(), []string{"zeppelin", "zeppelin"})
 	c.do(http.MethodGet, "/download/chats?search=nothing", nil).assertContains("no request matches")
 
