@@ -56,7 +56,7 @@ func TestDownloadOmitsTurnsThatResendTheWord(t *testing.T) {
 		file.assertLacks("thanks")
 	}
 	c.get("/download/chats?search=kettle").assertContains("thanks")
-	c.get("/total?search=kettle").assertContains("<b>2</b> stored", "omit 1 that only resends")
+	c.get("/total?search=kettle").assertContains("<b>2</b> stored", "except Chats omit 1 that only resends")
 	c.get("/total?search=thanks").assertLacks("omit")
 }
 

@@ -21,7 +21,7 @@ type totalView struct {
 	IsSampled, ExceedsDownload  bool
 	IsIncomplete                bool
 	Error                       string
-	// Resent is the part of Stored that only resends the words of a search, which the list and its download omit.
+	// Resent is the part of Stored that only resends the words of a search, which the list and most downloads omit.
 	// MayHaveResent replaces it if there are more than maxResentCheck matches.
 	Resent        int
 	MayHaveResent bool
