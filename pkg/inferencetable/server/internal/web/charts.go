@@ -26,6 +26,7 @@ const (
 	// tokensByParameter names the field by which tokens are grouped.
 	tokensByParameter = "_tokens_by"
 	defaultTokensBy   = "model"
+	teamAttribute     = "team"
 	// maxTokenGroups is how many groups get their own color. The rest are combined as "others".
 	maxTokenGroups = 3
 	maxChartedHops = 4
@@ -105,33 +106,39 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 }
 
 // chooseTokensBy returns the attribute team if it exists, or else the first of the user's own attributes that is not
-// also a column. It skips an attribute that is a number in one of the rows, because that is a measurement or an ID.
-func chooseTokensBy(attributes []string, rows []*table.Exchange) string {
-	if slices.Contains(attributes, "team") {
-		return "team"
+// also a column.
+func chooseTokensBy(attributes []string) string {
+	if slices.Contains(attributes, teamAttribute) {
+		return teamAttribute
 	}
 	for _, attribute := range attributes {
-		hasNumber := slices.ContainsFunc(rows, func(x *table.Exchange) bool {
-			_, isNumber := table.ParseNumber(x.Metadata[attribute])
-			return isNumber
-		})
-		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) && !hasNumber {
+		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) {
 			return attribute
 		}
 	}
 	return defaultTokensBy
 }
 
-// sampleLatest returns the latest rows of the period, for chooseTokensBy. It ignores errors, which affect only a default.
-func sampleLatest(r *request) (rows []*table.Exchange) {
-	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
-	query := table.Query{Filter: period, Projection: table.ShortColumns, Limit: rowsPerPage}
-	for x, err := range r.querier.Select(r.Context(), query) {
-		if err == nil {
-			rows = append(rows, x)
+// chartableAttributes returns the common attributes of the listed rows, without measurements. The Usage page does not
+// use it, because the groups of a bill must not change with the latest rows.
+func chartableAttributes(filter table.Filter, rows []table.Conversation) []string {
+	return slices.DeleteFunc(commonAttributes(rows), func(attribute string) bool {
+		return attribute != teamAttribute && isMeasurement(attribute, filter, rows)
+	})
+}
+
+// isMeasurement reports whether the filter compares an attribute as a number, or whether the rows have more numbers in
+// it than the chart has groups, and rarely repeat one. An ID such as tenant=42 repeats.
+func isMeasurement(attribute string, filter table.Filter, rows []table.Conversation) bool {
+	isOrdered := func(c table.Comparison) bool { return c.OrdersAttribute() && c.ParsedField().MetadataKey == attribute }
+	count, distinct := 0, make(map[float64]bool)
+	for _, row := range rows {
+		if number, isNumber := table.ParseNumber(row.Latest.Metadata[attribute]); isNumber {
+			count++
+			distinct[number] = true
 		}
 	}
-	return rows
+	return slices.ContainsFunc(filter.Comparisons, isOrdered) || len(distinct) > max(maxTokenGroups, count/2)
 }
 
 // newCard returns a summary chart with the measure's name and total. The caller adds the series.

@@ -340,11 +340,11 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
 		view.TotalURL = filter.url("/total", liveParameter, "true")
 	}
-	var listed []*table.Exchange
 	for _, conversation := range page.Conversations {
-		view.Rows, listed = append(view.Rows, newListRow(filter, conversation)), append(listed, conversation.Latest)
+		view.Rows = append(view.Rows, newListRow(filter, conversation))
 	}
-	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(commonAttributes(page.Conversations), listed))
+	tokensBy := chooseTokensBy(chartableAttributes(filter.Filter, page.Conversations))
+	view.ChartsURL = filter.url("/charts", tokensByParameter, tokensBy)
 	return view
 }
 

@@ -447,12 +447,37 @@ func TestNumericAttribute(t *testing.T) {
 	assertEqual(t, "any, which is not selected", menu.find(`href="([^"]*)">any<`), "/?status=200")
 	c.get("/values/permille").assertContains(`aria-current="true">any<`)
 
-	c.get(c.get("/").find(`hx-get="(/charts[^"]*)"`)).assertContains("Tokens by model")
-	assertEqual(t, "groups of Usage", c.get("/usage").findAll(usageRowPattern), []string{"llama"})
 	c.get("/charts?_tokens_by=permille").assertContains("999: 11")
 
 	c.get("/?search=" + url.QueryEscape("permille > 800")).assertContains("leave out the spaces: permille&gt;800.")
 	c.get("/?search=" + url.QueryEscape("permille 800")).assertLacks("leave out the spaces")
+}
+
+func TestDefaultGroupingByANumericAttribute(t *testing.T) {
+	for _, test := range []struct{ attribute, values, search, wantChart string }{
+		{"tenant", "42", "", "tenant"},
+		{"tenant", "42 7 9", "", "tenant"},
+		{"tenant", "1 2 3 4 1 2 3 4", "duration_ms>=0", "tenant"},
+		{"tenant", "a b c d e", "", "tenant"},
+		{"team", "1 2 3 4 5", "", "team"},
+		{"permille", "999 12 850 999 430", "", "model"},
+		{"permille", "999 999", "permille>800", "model"},
+	} {
+		store, values := newStore(), strings.Fields(test.values)
+		for n, value := range values {
+			x := newTurn(n, "", "Hello", "Hi")
+			x.Model, x.DurationMS, x.Metadata = "llama", new(int64(1)), map[string]string{test.attribute: value}
+			store.rows = append(store.rows, x)
+		}
+		c := newClient(t, store)
+
+		list := c.get("/?search=" + url.QueryEscape(test.search))
+		c.get(list.find(`hx-get="(/charts[^"]*)"`)).assertContains("Tokens by " + test.wantChart)
+		groups := c.get("/usage").findAll(usageRowPattern)
+		slices.Sort(groups)
+		slices.Sort(values)
+		assertEqual(t, "groups of Usage by "+test.attribute, groups, slices.Compact(values))
+	}
 }
 
 func TestSearchForARealValueExplainsPseudonyms(t *testing.T) {

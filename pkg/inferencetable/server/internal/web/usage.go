@@ -176,7 +176,7 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	attributes = slices.DeleteFunc(attributes, func(attribute string) bool {
 		return metadata.IsReserved(attribute) || attribute == table.FeatureNamesAttribute
 	})
-	teamField := chooseTokensBy(attributes, sampleLatest(r))
+	teamField := chooseTokensBy(attributes)
 	if s.teamBy != "" {
 		teamField = attributeField(s.teamBy)
 	}
