@@ -86,6 +86,16 @@ func (conditions Conjunction) validate() error {
 	return nil
 }
 
+// Excluded returns, for each of f.Exclusions, the filter of the exchanges that it leaves out.
+func (f Filter) Excluded() []Filter {
+	filters := make([]Filter, len(f.Exclusions))
+	for i, exclusion := range f.Exclusions {
+		filters[i] = exclusion.Filter()
+		filters[i].TeamBy = f.TeamBy
+	}
+	return filters
+}
+
 // Excluding returns a copy of the filter with more exclusions.
 func (f Filter) Excluding(exclusions ...Conjunction) Filter {
 	f.Exclusions = slices.Concat(f.Exclusions, exclusions)

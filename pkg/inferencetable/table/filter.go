@@ -44,6 +44,9 @@ type Filter struct {
 	DerivedFrom []string
 	// Engine selects the query engine for Aggregate and MetadataKeys. [Filter.Values] does not encode it.
 	Engine Engine
+	// TeamBy is the metadata attribute whose values are teams, and so match only in their own letter case. The table that
+	// evaluates the filter sets it, and it is never part of a URL.
+	TeamBy string
 }
 
 // Scope is the set of teams whose exchanges a user may read. It is set by the server, and is never part of a URL.

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -32,28 +31,6 @@ func PseudonymFields(name string) []string {
 
 func isUserField(name string) bool {
 	return name == "user_id" || strings.TrimPrefix(name, MetadataPrefix) == cloudevent.UserID
-}
-
-// FoldValue returns the form in which = and != compare a value of a [Field]. A user's ID with @ matches in any letter
-// case, as its pseudonym does.
-func FoldValue(field, value string) string {
-	if isUserField(field) {
-		return pseudonym.Normalize(value)
-	}
-	return value
-}
-
-// IgnoresCase reports whether the comparison also accepts other spellings of its value: see [FoldValue].
-func (c Comparison) IgnoresCase() bool {
-	return isUserField(c.Field) && pseudonym.IsAddress(c.Value) && !c.Operator.HasOrder()
-}
-
-// ExactValues is like [Filter.Accepted], but also returns nil if a row can match with a value that is not listed.
-func (f Filter) ExactValues(field string) []string {
-	if isUserField(field) && slices.ContainsFunc(f.Where[field], pseudonym.IsAddress) {
-		return nil
-	}
-	return f.Accepted(field)
 }
 
 // UnkeyedMarker returns the key in Metadata that marks a row whose sidecar dropped an attribute, because it had no key

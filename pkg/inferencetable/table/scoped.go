@@ -163,6 +163,7 @@ func (f Filter) Team(teamBy string) string {
 // Within returns a copy of the filter that is confined to the namespace and the team that another filter names, if any.
 // The team can have several values, such as its name and its pseudonym.
 func (f Filter) Within(other Filter, teamBy string) Filter {
+	f.TeamBy = teamBy
 	if namespace := other.Only(NamespaceColumn.Name); namespace != "" {
 		f = f.With(NamespaceColumn.Name, namespace)
 	}

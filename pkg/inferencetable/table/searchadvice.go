@@ -130,7 +130,7 @@ func (f Filter) likelyReasons() string {
 		// Hint at exact matching if the only condition is a name, as in model=llama, which may be incomplete.
 		isName := strings.ContainsFunc(c.Value, unicode.IsLetter) && c.Field != "failed" && c.Value != AnyValue
 		isOnlyCause := len(conditions) == 1 && !f.HasWords()
-		mayBeIncomplete := isName && isOnlyCause && !c.IgnoresCase()
+		mayBeIncomplete := isName && isOnlyCause && !c.IgnoresCase(f.TeamBy)
 		if c.Operator == Equal && (strings.ContainsAny(c.Value, "*%") || mayBeIncomplete) {
 			reasons = " A value after = must match exactly: case matters, and there are no wildcards."
 		}

@@ -40,8 +40,8 @@ func filterCondition(filter table.Filter) (fragment, error) {
 
 // appendFields returns the conjunction of some conditions with a valid filter's clauses and exclusions.
 func appendFields(conditions []fragment, filter table.Filter) (_ fragment, err error) {
-	for _, exclusion := range filter.Exclusions {
-		excluded, err := appendFields(nil, exclusion.Filter())
+	for _, exclusion := range filter.Excluded() {
+		excluded, err := appendFields(nil, exclusion)
 		if err != nil {
 			return fragment{}, err
 		}
@@ -50,7 +50,7 @@ func appendFields(conditions []fragment, filter table.Filter) (_ fragment, err e
 	for _, clause := range filter.Clauses() {
 		alternatives := make([]fragment, len(clause))
 		for i, comparison := range clause {
-			if alternatives[i], err = compare(comparison); err != nil {
+			if alternatives[i], err = compare(comparison, filter.TeamBy); err != nil {
 				return fragment{}, err
 			}
 		}
@@ -77,7 +77,7 @@ var operators = map[table.Operator]template{
 }
 
 // compare translates a valid comparison to SQL. It treats != as =, and leaves the negation to the caller.
-func compare(c table.Comparison) (fragment, error) {
+func compare(c table.Comparison, teamBy string) (fragment, error) {
 	if table.IsScore(c.Field) {
 		return compareScore(c), nil
 	}
@@ -97,7 +97,7 @@ func compare(c table.Comparison) (fragment, error) {
 			alternatives = append(alternatives, build("? IS NOT NULL", value))
 		case c.Field == table.ToolField:
 			alternatives = append(alternatives, build("contains(split(?, ','), ?)", value, c.Value))
-		case c.IgnoresCase():
+		case c.IgnoresCase(teamBy):
 			// Like Go, Trino maps each code point by itself, whatever the locale.
 			alternatives = append(alternatives, build("lower(?) = lower(?)", value, c.Value))
 		case c.OrdersAttribute():

@@ -26,15 +26,20 @@ func TestExclusionKeepsRowsWithNull(t *testing.T) {
 	}
 }
 
-func TestOnlyAUsersAddressIgnoresCase(t *testing.T) {
+func TestOnlyAnAddressIgnoresCase(t *testing.T) {
 	for condition, want := range map[table.Comparison]string{
 		{Field: "user_id", Operator: table.Equal, Value: "Ada@x"}:    `(lower("user_id") = lower(?))`,
 		{Field: "userid", Operator: table.NotEqual, Value: "Ada@x"}:  `(lower(nullif(element_at("metadata", ?), '')) = lower(?))`,
 		{Field: "user_id", Operator: table.Equal, Value: "Ada"}:      `("user_id" = ?)`,
 		{Field: "user_id", Operator: table.Less, Value: "Ada@x"}:     `("user_id" < ?)`,
 		{Field: "session_id", Operator: table.Equal, Value: "Ada@x"}: `("session_id" = ?)`,
+
+		{Field: "email", Operator: table.Equal, Value: "Ada@x.org"}:     `(lower(nullif(element_at("metadata", ?), '')) = lower(?))`,
+		{Field: "email", Operator: table.Equal, Value: "Ada@v1.2"}:      `(nullif(element_at("metadata", ?), '') = ?)`,
+		{Field: "owner", Operator: table.Equal, Value: "Ada@x.org"}:     `(nullif(element_at("metadata", ?), '') = ?)`,
+		{Field: "sessionid", Operator: table.Equal, Value: "Ada@x.org"}: `(nullif(element_at("metadata", ?), '') = ?)`,
 	} {
-		if got, err := compare(condition); err != nil || got.text != want {
+		if got, err := compare(condition, "owner"); err != nil || got.text != want {
 			t.Errorf("%s: got %s and %v, want %s", condition, got.text, err, want)
 		}
 	}

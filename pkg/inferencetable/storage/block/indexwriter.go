@@ -68,7 +68,7 @@ func (w *indexWriter) append(x *table.Exchange) {
 			w.setRows[column]++
 		}
 	}
-	if folded := table.FoldValue("user_id", x.UserID); folded != x.UserID {
+	if folded := table.FoldValue("user_id", x.UserID, ""); folded != x.UserID {
 		w.ids = appendIDHash(w.ids, folded)
 	}
 	if !w.addWords(x) {

@@ -276,7 +276,8 @@ func (a *attacher) attachBatch(
 	}
 	_, memory := membudget.WithScope(ctx, maxBytes)
 	defer memory.Release()
-	lookups, err := scoreSearch{exchanges: a.exchanges, memory: memory}.lookUp(ctx, entries, since)
+	search := scoreSearch{exchanges: a.exchanges, teamBy: a.options.TeamBy, memory: memory}
+	lookups, err := search.lookUp(ctx, entries, since)
 	if err != nil {
 		return nil, fmt.Errorf("look for the exchanges of scores: %w", err)
 	}

@@ -121,6 +121,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 		acquireOwnership: config.acquireOwnership,
 	}
 	t.executor = query.NewExecutor(&source{files: files, takeView: t.takeView, teamBy: options.TeamBy})
+	t.executor.TeamBy = options.TeamBy
 	t.executor.Cache = files.caches.summaries
 	t.executor.OnUnreadable = config.onUnreadable
 

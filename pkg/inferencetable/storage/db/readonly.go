@@ -6,12 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
@@ -65,6 +67,7 @@ func OpenReadOnly(dir string, bucket objstore.Storage) (*Reader, error) {
 
 	executor := query.NewExecutor(r.source())
 	executor.Scores = r.scores.source()
+	executor.TeamBy = r.findTeamBy()
 	r.Querier = executor
 	r.models = &modelRegistry{state: saved}
 	r.removals = newRemovalLog(&journal{Journal: options.Bucket.Journal()})
@@ -81,6 +84,26 @@ func (r *Reader) findHead(dir string) error {
 		return nil
 	}
 	return err
+}
+
+// findTeamBy returns the team attribute of the newest file, which is the only record of --team-by that a reader has. It
+// ignores errors, because the first query reports them.
+func (r *Reader) findTeamBy() (teamBy string) {
+	ctx := context.Background() // A bucket sets its own deadline.
+	months, _ := r.files.months(ctx)
+	if len(months) == 0 {
+		return ""
+	}
+	lastMonth := slices.MaxFunc(months, func(a, b table.TimeRange) int { return cmp.Compare(a.Max, b.Max) })
+	blocks, _ := r.files.listBlocks(ctx, lastMonth)
+	var newest table.Timestamp
+	for _, f := range blocks {
+		if end := f.name.TimeRange().Max; f.name.IsPartitioned() && end >= newest {
+			_, teamBy, _ = f.name.Tenant()
+			newest = end
+		}
+	}
+	return teamBy
 }
 
 func (r *Reader) source() *source {

@@ -31,6 +31,8 @@ func (p period) contains(t time.Time) bool {
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
+	// teamBy is as in a [table.Filter].
+	teamBy string
 	// period is the time range in which the score's exchange ID must be unique. The first match sets it.
 	period period
 	// matches are the exchanges in period that carry the score's ID, newest first.
@@ -50,7 +52,9 @@ func (l *lookup) mayScore(x *table.Exchange) bool {
 	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
 		return false
 	}
-	matcher, err := rowfilter.Compile(table.ScoreFilter(l.entry.Where))
+	filter := table.ScoreFilter(l.entry.Where)
+	filter.TeamBy = l.teamBy
+	matcher, err := rowfilter.Compile(filter)
 	return err == nil && matcher.Matches(x)
 }
 
@@ -136,6 +140,7 @@ func (l *lookup) choose(chain hop.Chain) {
 // a month, and the labels of an import can be from all over the table.
 type scoreSearch struct {
 	exchanges table.Querier
+	teamBy    string
 	// memory is charged for the lookups, and for the rows that they keep. It may be nil.
 	memory *membudget.Scope
 }
@@ -149,7 +154,7 @@ func (s scoreSearch) lookUp(ctx context.Context, entries []*waiting.Entry, since
 	}
 	var lookups []*lookup
 	for _, entry := range entries {
-		lookups = append(lookups, &lookup{entry: entry})
+		lookups = append(lookups, &lookup{entry: entry, teamBy: s.teamBy})
 	}
 	interrupted, err := s.readMatches(ctx, lookups, table.Filter{Since: since})
 	if err != nil || !since.IsZero() {
@@ -180,7 +185,7 @@ func (s scoreSearch) readPeriods(ctx context.Context, lookups []*lookup, skipsFa
 		return nil
 	}
 	for _, l := range lookups {
-		*l = lookup{entry: l.entry, period: l.period, skipsFailures: skipsFailures}
+		*l = lookup{entry: l.entry, teamBy: l.teamBy, period: l.period, skipsFailures: skipsFailures}
 	}
 	first := slices.MinFunc(lookups, func(a, b *lookup) int { return a.period.since.Compare(b.period.since) })
 	last := slices.MaxFunc(lookups, func(a, b *lookup) int { return a.period.until.Compare(b.period.until) })

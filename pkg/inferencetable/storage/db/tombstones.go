@@ -225,7 +225,7 @@ func (s *tombstoneStore) index() {
 	}
 	var sets []*rowfilter.TombstoneSet
 	for key, tombstones := range byKey {
-		sets = append(sets, rowfilter.NewTombstoneSet([]byte(key), tombstones))
+		sets = append(sets, rowfilter.NewTombstoneSet([]byte(key), tombstones, s.options.TeamBy))
 	}
 	s.sets.Store(&sets)
 }

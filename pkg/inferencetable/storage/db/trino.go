@@ -44,6 +44,7 @@ type router struct {
 
 // Aggregate implements [table.Querier].
 func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	query.Filter.TeamBy = r.options.TeamBy
 	engine, err := r.chooseEngine(ctx, query.Filter)
 	if err != nil {
 		return table.Aggregation{}, err
@@ -68,6 +69,7 @@ func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 
 // MetadataKeys implements [table.Querier].
 func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []string, err error) {
+	filter.TeamBy = r.options.TeamBy
 	engine, err := r.chooseEngine(ctx, filter)
 	if err != nil {
 		return nil, err
@@ -95,6 +97,7 @@ func (r *router) PreferredEngine(ctx context.Context, filter table.Filter) (tabl
 	if r.options.Trino == nil || filter.ReadsTexts() {
 		return table.EngineEmbedded, nil
 	}
+	filter.TeamBy = r.options.TeamBy
 	_, bytes, err := r.findTables(ctx, r.exchangeFiles, filter)
 	if bytes < r.options.TrinoMinBytes {
 		return table.EngineEmbedded, err

@@ -44,6 +44,8 @@ type Executor struct {
 	// Scores is the source of the stored scores, or nil for none. Only queries that involve scores read it. Set it before
 	// the first query, and purge Cache after erasing scores.
 	Scores Source
+	// TeamBy replaces the TeamBy of each [table.Filter]. Set it before the first query.
+	TeamBy string
 	// Cache holds partial results. To share a cache or a budget, replace it before the first query.
 	//
 	// The results include search phrases, user IDs and other values of rows, so purge the cache after an erasure. A running

@@ -47,6 +47,7 @@ type planner struct {
 }
 
 func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
+	filter.TeamBy = e.TeamBy
 	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return nil, err

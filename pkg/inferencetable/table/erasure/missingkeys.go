@@ -141,7 +141,7 @@ func (t Table) visitValues(
 		return t.visitValues(ctx, scope, field, seen, visit)
 	}
 	return t.visitRows(ctx, query.Filter, visit, func(x *table.Exchange) []string {
-		return rowfilter.MatchingValues(table.ParseField(field), x)
+		return rowfilter.MatchingValues(table.ParseField(field), x, t.TeamBy)
 	})
 }
 

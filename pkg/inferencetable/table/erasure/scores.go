@@ -128,7 +128,7 @@ func (t Table) countScores(ctx context.Context, filter table.Filter) (scoreCount
 func (t Table) findNamedScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
-		conditions.Text = ""
+		conditions.Text, conditions.TeamBy = "", t.TeamBy
 		allConditions, err := rowfilter.Compile(conditions)
 		if err != nil {
 			yield(nil, err)

@@ -72,6 +72,7 @@ type walker struct {
 }
 
 func newWalker(t Table, request Request) (*walker, error) {
+	request.Filter.TeamBy = t.TeamBy
 	matcher, err := rowfilter.Compile(request.Filter)
 	if err != nil {
 		return nil, err

@@ -16,10 +16,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
-func clauseCondition(clause []table.Comparison) condition {
+func clauseCondition(clause []table.Comparison, teamBy string) condition {
 	var predicates []func(table.Value) bool
 	for _, c := range clause {
-		predicates = append(predicates, comparisonPredicate(c))
+		predicates = append(predicates, comparisonPredicate(c, teamBy))
 	}
 
 	columns, operator := clause[0].ParsedField().Columns, clause[0].Operator
@@ -58,7 +58,7 @@ func textCondition(c table.Comparison) (condition, error) {
 	if c.Field == outputColumn.Name {
 		// Skip responses with an error status, whose output is an error message. Streams that fail later still match.
 		hasErrorStatus := table.Comparison{Field: "status", Operator: table.GreaterOrEqual, Value: "400"}
-		compiled.unless = new(clauseCondition([]table.Comparison{hasErrorStatus}))
+		compiled.unless = new(clauseCondition([]table.Comparison{hasErrorStatus}, ""))
 	}
 	if !compiled.isNegated {
 		compiled.lookup = &rowset.Lookup{Terms: terms}
@@ -69,6 +69,7 @@ func textCondition(c table.Comparison) (condition, error) {
 // clauseLookup returns the index lookup that finds all candidates for a clause, or nil if the index cannot help.
 func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 	var ids []string
+	hasFoldedUser := false
 	for _, c := range clause {
 		switch {
 		case c.IsWildcard(), c.Operator.HasOrder():
@@ -77,17 +78,18 @@ func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 				ids = append(ids, rowset.PresenceID(column, c.Operator != table.NotEqual))
 			}
 		case c.Operator == table.Equal:
-			ids = append(ids, table.FoldValue(c.Field, c.Value))
+			ids = append(ids, table.FoldValue(c.Field, c.Value, "")) // No attribute is indexed, so the team does not matter.
+			hasFoldedUser = hasFoldedUser || c.IgnoresCase("")
 		default:
 			return nil // Both NULL and other values match.
 		}
 	}
 	lookup := rowset.NewIDLookup(ids...)
-	lookup.HasFoldedUser = slices.ContainsFunc(clause, table.Comparison.IgnoresCase)
+	lookup.HasFoldedUser = hasFoldedUser
 	return &lookup
 }
 
-func comparisonPredicate(c table.Comparison) func(table.Value) bool {
+func comparisonPredicate(c table.Comparison, teamBy string) func(table.Value) bool {
 	field := c.ParsedField()
 	switch {
 	case table.IsScore(c.Field):
@@ -96,7 +98,7 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
 	case c.Field == table.ToolField:
 		return func(v table.Value) bool { return slices.Contains(strings.Split(v.Text, ","), c.Value) }
-	case c.IgnoresCase():
+	case c.IgnoresCase(teamBy):
 		wanted := pseudonym.Normalize(c.Value)
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && pseudonym.Normalize(v.Text) == wanted }
 	case c.OrdersAttribute():

@@ -62,11 +62,11 @@ func Compile(filter table.Filter) (*Matcher, error) {
 	}
 	for _, clause := range filter.Clauses() {
 		if !clause[0].Operator.SearchesText() {
-			m.conditions = append(m.conditions, clauseCondition(clause))
+			m.conditions = append(m.conditions, clauseCondition(clause, filter.TeamBy))
 		}
 	}
-	for _, exclusion := range filter.Exclusions {
-		excluded, err := Compile(exclusion.Filter())
+	for _, exclusion := range filter.Excluded() {
+		excluded, err := Compile(exclusion)
 		if err != nil {
 			return nil, err
 		}

@@ -85,8 +85,9 @@ func (m *Matcher) NewTombstones(key []byte, now time.Time) (tombstones []Tombsto
 }
 
 func (m *Matcher) newTombstone(key []byte, identity, id string, now time.Time) Tombstone {
+	teamBy := m.filter.TeamBy
 	t := Tombstone{
-		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), table.FoldValue(identity, id)),
+		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), table.FoldValue(identity, id, teamBy)),
 		Conditions: make(map[string][]byte),
 		MinTime:    int64(m.TimeRange().Min),
 		MaxTime:    int64(min(m.TimeRange().Max, table.NewTimestamp(now)-1)),
@@ -94,7 +95,7 @@ func (m *Matcher) newTombstone(key []byte, identity, id string, now time.Time) T
 	}
 
 	for _, c := range m.filter.Conditions() {
-		name, wanted := c.Field, table.FoldValue(c.Field, c.Value)
+		name, wanted := c.Field, table.FoldValue(c.Field, c.Value, teamBy)
 		if name == identity {
 			continue
 		}
@@ -119,26 +120,32 @@ func (t Tombstone) Covers(other Tombstone) bool {
 }
 
 // matches reports whether x is in the tombstone's period and meets t.Conditions. It does not check t.Identity.
-func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
+func (t Tombstone) matches(key []byte, x *table.Exchange, teamBy string) bool {
 	if int64(x.Time) < t.MinTime || int64(x.Time) > t.MaxTime {
 		return false
 	}
-	for name, wanted := range t.Conditions {
-		isWanted := func(value string) bool { return bytes.Contains(wanted, t.conditionHash(key, name, value)) }
-		if !slices.ContainsFunc(conditionValues(name, x), isWanted) {
+	for name := range t.Conditions {
+		if !t.accepts(key, name, conditionValues(name, x, teamBy)...) {
 			return false
 		}
 	}
 	return true
 }
 
+// accepts reports whether the condition on a field, which must be in t.Conditions, accepts one of the values.
+func (t Tombstone) accepts(key []byte, name string, values ...string) bool {
+	return slices.ContainsFunc(values, func(value string) bool {
+		return bytes.Contains(t.Conditions[name], t.conditionHash(key, name, value))
+	})
+}
+
 // conditionValues returns the [MatchingValues] for the name of a stored condition. In a tombstone of an earlier release,
 // that can be the former name of a column.
-func conditionValues(name string, x *table.Exchange) []string {
-	values := MatchingValues(table.ParseField(name), x)
+func conditionValues(name string, x *table.Exchange, teamBy string) []string {
+	values := MatchingValues(table.ParseField(name), x, teamBy)
 	for _, column := range table.Columns {
 		if column.FormerName == name {
-			values = append(values, MatchingValues(table.ParseField(column.Name), x)...)
+			values = append(values, MatchingValues(table.ParseField(column.Name), x, teamBy)...)
 		}
 	}
 	return values
@@ -147,12 +154,13 @@ func conditionValues(name string, x *table.Exchange) []string {
 // TombstoneSet matches exchanges against tombstones, in a time that does not depend on their number. It is immutable.
 type TombstoneSet struct {
 	key        []byte
+	teamBy     string
 	byIdentity map[string][]Tombstone
 }
 
-// NewTombstoneSet indexes tombstones that were made with a key.
-func NewTombstoneSet(key []byte, tombstones []Tombstone) *TombstoneSet {
-	s := &TombstoneSet{key: key, byIdentity: make(map[string][]Tombstone)}
+// NewTombstoneSet indexes tombstones that were made with a key. teamBy is as in a [table.Filter].
+func NewTombstoneSet(key []byte, tombstones []Tombstone, teamBy string) *TombstoneSet {
+	s := &TombstoneSet{key: key, teamBy: teamBy, byIdentity: make(map[string][]Tombstone)}
 	for _, t := range tombstones {
 		s.byIdentity[string(t.Identity)] = append(s.byIdentity[string(t.Identity)], t)
 	}
@@ -165,9 +173,9 @@ func (s *TombstoneSet) Matches(x *table.Exchange) bool {
 		return false
 	}
 	for _, name := range identityFields {
-		for _, value := range MatchingValues(table.ParseField(name), x) {
+		for _, value := range MatchingValues(table.ParseField(name), x, s.teamBy) {
 			candidates := s.byIdentity[string(keyedHash(s.key, name, value))]
-			if slices.ContainsFunc(candidates, func(t Tombstone) bool { return t.matches(s.key, x) }) {
+			if slices.ContainsFunc(candidates, func(t Tombstone) bool { return t.matches(s.key, x, s.teamBy) }) {
 				return true
 			}
 		}
@@ -184,8 +192,8 @@ func canonicalName(f table.Field) string {
 }
 
 // MatchingValues returns every value v for which the condition f=v matches x. Numbers are formatted as "LOW..HIGH". Of
-// the spellings of a user's ID, it returns that of x, which an older tombstone has, and then that of [table.FoldValue].
-func MatchingValues(f table.Field, x *table.Exchange) []string {
+// the spellings of an address, it returns that of x, which an older tombstone has, and then that of [table.FoldValue].
+func MatchingValues(f table.Field, x *table.Exchange, teamBy string) []string {
 	var values []string
 	for _, column := range f.Columns {
 		column.Values(x, func(v table.Value) {
@@ -197,7 +205,7 @@ func MatchingValues(f table.Field, x *table.Exchange) []string {
 				values = append(values, formatRange(v.Int, v.Int))
 			case v.Key == f.MetadataKey:
 				values = append(values, v.Text)
-				if folded := table.FoldValue(canonicalName(f), v.Text); folded != v.Text {
+				if folded := table.FoldValue(canonicalName(f), v.Text, teamBy); folded != v.Text {
 					values = append(values, folded)
 				}
 			}

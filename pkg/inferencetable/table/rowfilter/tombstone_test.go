@@ -67,7 +67,7 @@ func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			set, otherSet := NewTombstoneSet(key, tombstones), NewTombstoneSet([]byte("other key"), tombstones)
+			set, otherSet := NewTombstoneSet(key, tombstones, ""), NewTombstoneSet([]byte("other key"), tombstones, "")
 			matches := 0
 			for _, x := range exchanges {
 				want := matcher.Matches(x) && x.Time.Time().Before(erasedAt)
@@ -107,7 +107,7 @@ func TestTombstoneOfAnAddressIgnoresCase(t *testing.T) {
 			var got []string
 			for _, user := range []string{"Ada@x", "ada@x", "ADA@X", "ada@y", "Ada", "ada"} {
 				x := &table.Exchange{UserID: user, SessionID: "s", Metadata: map[string]string{"userid": user}}
-				if NewTombstoneSet(key, tombstones).Matches(x) {
+				if NewTombstoneSet(key, tombstones, "").Matches(x) {
 					got = append(got, user)
 				}
 			}
@@ -118,10 +118,24 @@ func TestTombstoneOfAnAddressIgnoresCase(t *testing.T) {
 	}
 }
 
+func TestTombstoneMatchesATeamOnlyInItsOwnCase(t *testing.T) {
+	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")
+	x := &table.Exchange{UserID: "42", Metadata: map[string]string{"email": "Ann@Example.com"}}
+	for teamBy, want := range map[string]bool{"": true, "team": true, "email": false} {
+		matcher, err := Compile(table.Filter{TeamBy: teamBy}.With("user_id", "42").With("email", "ann@example.com"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := NewTombstoneSet(key, matcher.NewTombstones(key, erasedAt), teamBy).Matches(x); got != want {
+			t.Errorf("teams by %q: got %t, want %t", teamBy, got, want)
+		}
+	}
+}
+
 // An earlier release has stored the name agent for the column agent_instance. Today that name means an attribute.
 func TestTombstoneWithTheFormerNameOfAColumn(t *testing.T) {
 	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")
-	set := NewTombstoneSet(key, compileQuery(t, "user_id=42&agent=one", erasedAt).NewTombstones(key, erasedAt))
+	set := NewTombstoneSet(key, compileQuery(t, "user_id=42&agent=one", erasedAt).NewTombstones(key, erasedAt), "")
 	for x, want := range map[*table.Exchange]bool{
 		{UserID: "42", AgentInstance: "one"}:                        true,
 		{UserID: "42", Metadata: map[string]string{"agent": "one"}}: true,

@@ -29,6 +29,7 @@ type Matcher struct {
 // team. The error matches [table.ErrInvalid].
 func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (*Matcher, error) {
 	m := &Matcher{targets: make(map[string][]*table.Exchange)}
+	filter.TeamBy = teamBy
 	var err error
 	if m.filter, err = rowfilter.Compile(filter); err != nil {
 		return nil, err
@@ -118,9 +119,11 @@ func (m *Matcher) Select(
 // without targets, if the filter names it and it may meet the other conditions. namespaces and where come from
 // the score's [table.ScoreRequest].
 func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
+	teamBy := m.filter.Filter().TeamBy
 	mayBelong := func(values func(field string) []string) bool {
 		for field, wanted := range where {
-			isWanted := func(value string) bool { return table.FoldValue(field, value) == table.FoldValue(field, wanted) }
+			wanted = table.FoldValue(field, wanted, teamBy)
+			isWanted := func(value string) bool { return table.FoldValue(field, value, teamBy) == wanted }
 			if known := values(field); len(known) > 0 && !slices.ContainsFunc(known, isWanted) {
 				return false
 			}
@@ -137,7 +140,7 @@ func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where m
 		if IsWaitingRow(x) {
 			return mayMatchFilter
 		}
-		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x) })
+		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x, teamBy) })
 	})
 }
 

@@ -280,6 +280,7 @@ func (g *generator) addPrediction() {
 func (g *generator) identify(x *table.Exchange) {
 	g.exchanges++
 	g.addNumber(x)
+	g.addAddress(x)
 	x.RequestID = fmt.Sprint("request-", g.exchanges)
 	if g.exchanges%3 == 0 {
 		x.ClientRequestID = fmt.Sprint("client-", g.exchanges)

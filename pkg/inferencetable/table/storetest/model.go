@@ -164,6 +164,8 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return false
 	case field == "user_id" && operator == table.Equal && strings.Contains(operand, "@"):
 		return strings.EqualFold(r.UserID, operand)
+	case operator == table.Equal && slices.Contains(addresses, format(value)):
+		return strings.EqualFold(format(value), operand)
 	case operator.HasOrder() && table.ParseField(field).IsMetadata() && field != "time":
 		number, isNumber := numbers[format(value)]
 		if !isNumber {

@@ -86,7 +86,7 @@ func (s *suite) addEquality(filter *table.Filter, anchor *row) {
 }
 
 // tryAlternatives calls try once per field, with a filter that accepts any of two or three values for that field. It
-// then calls try with each filter from contentFilters and numberFilters.
+// then calls try with each filter from contentFilters, numberFilters and addressFilters.
 func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 	fields := slices.Concat(orderedFields, attributeFields, scoreFields, []string{"id"})
 	if s.backend.View == nil {
@@ -101,7 +101,7 @@ func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
 		}
 	}
-	for _, filter := range slices.Concat(s.wildcardFilters(fields), contentFilters(), numberFilters()) {
+	for _, filter := range slices.Concat(s.wildcardFilters(fields), contentFilters(), numberFilters(), addressFilters()) {
 		if err := try(filter); err != nil {
 			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
 		}

@@ -92,6 +92,9 @@ func (s *suite) checkErase() error {
 		}
 		filter = s.randomErasure()
 	}
+	if err := s.tryErase(table.Filter{}.With(addressAttribute, "aNN@example.com")); err != nil {
+		return fmt.Errorf("erasure of an address: %w", err)
+	}
 
 	if s.backend.supports("Completeness") {
 		// Check that erased events are not reported as missing.
