@@ -60,3 +60,40 @@ func TestScoresAreRedactedOnEveryWayIn(t *testing.T) {
 		}
 	}
 }
+
+func TestErasureGoesByTheTimeOfAScoresEvent(t *testing.T) {
+	dir := t.TempDir()
+	s := startServer(t, dir)
+	before := time.Now().Add(-time.Minute).Format(time.RFC3339)
+	if status, body := s.do(http.MethodDelete, s.uiURL+"/api/v1/exchanges?user_id=42",
+		http.Header{"Authorization": {"Bearer " + token}}, ""); status != http.StatusOK {
+		t.Fatalf("got %d %s", status, body)
+	}
+	after := time.Now().Add(time.Second).Format(time.RFC3339Nano)
+
+	for note, test := range map[string]struct {
+		eventTime, scoreTime string
+		isKept               bool
+	}{
+		"late":      {eventTime: before},
+		"undated":   {scoreTime: before},
+		"backdated": {eventTime: after, scoreTime: before, isKept: true},
+		"new":       {isKept: true},
+	} {
+		header := http.Header{"Ce-Specversion": {"1.0"}, "Ce-Id": {note}, "Ce-Source": {"app"}, "Ce-Type": {table.ScoreEventType}}
+		if test.eventTime != "" {
+			header.Set("Ce-Time", test.eventTime)
+		}
+		data := `{"exchange":"unknown","name":"a","value":1,"id":"42","explanation":"Note ` + note + `"`
+		if test.scoreTime != "" {
+			data += `,"time":"` + test.scoreTime + `"`
+		}
+		if status, body := s.do(http.MethodPost, s.eventURL, header, data+"}"); status != http.StatusOK {
+			t.Fatalf("got %d %s", status, body)
+		}
+		waiting, err := os.ReadFile(filepath.Join(dir, "scores", "waiting.jsonl"))
+		if got := strings.Contains(string(waiting), "Note "+note); got != test.isKept {
+			t.Errorf("the score %q is stored: got %t and %v, want %t", note, got, err, test.isKept)
+		}
+	}
+}

@@ -214,6 +214,8 @@ type ScoreRequest struct {
 	Namespaces []string `json:"-"`
 	// EventID deduplicates a score that arrived as a CloudEvent. It is zero for other requests.
 	EventID Digest `json:"-"`
+	// EventTime is when that event was sent, by which an erasure recognizes a late score. It is zero for other requests.
+	EventTime time.Time `json:"-"`
 	// Await makes AddScores look up the exchanges before it returns. Otherwise all scores are reported as waiting.
 	Await bool `json:"-"`
 }

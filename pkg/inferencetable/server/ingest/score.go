@@ -32,8 +32,10 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 		return err
 	}
 	score.ID = cmp.Or(score.ID, table.ScoreIDEventPrefix+event.ID())
+	sentAt := cmp.Or(event.Time(), score.Time) // An event need not have a time.
+	request.EventTime, _ = plausibleTimes(sentAt, h.options.Now(), h.options.LatestTime())
 	if score.Time.IsZero() {
-		score.Time, _ = plausibleTimes(event.Time(), h.options.Now(), h.options.LatestTime())
+		score.Time = request.EventTime
 	}
 	if err := score.Validate(); err != nil {
 		return err

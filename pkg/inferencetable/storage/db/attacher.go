@@ -49,6 +49,9 @@ type attacher struct {
 	exchanges table.Querier
 	scores    *scoreKeeper
 	clock     *clockGuard
+	// tombstones recognizes the late scores of erased users, and dropped counts them.
+	tombstones *tombstoneStore
+	dropped    atomic.Uint64
 
 	// lookups is a semaphore, of which each search for the exchanges of scores holds one unit. exclusions counts the
 	// callers of exclude that are currently pausing these searches.
@@ -75,6 +78,11 @@ func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table
 			return nil, fmt.Errorf("look for an earlier delivery of a score: %w", err)
 		}
 		if isDuplicate {
+			return []table.ScoreState{table.ScoreWaiting}, nil
+		}
+		// If an erasure covers only some exchanges, the score waits, and dropErased decides after the lookup.
+		if a.tombstones.matchesScoreOfAny(entries[0]) {
+			a.dropped.Add(1)
 			return []table.ScoreState{table.ScoreWaiting}, nil
 		}
 	}
@@ -124,7 +132,7 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 			score.Time = now
 		}
 		entry := &waiting.Entry{Score: score, Where: request.Where, Namespaces: request.Namespaces, ReceivedAt: now}
-		entry.ID = scoreID(request, score)
+		entry.ID, entry.EventTime = scoreID(request, score), request.EventTime
 		entries = append(entries, entry)
 	}
 	return entries, nil
@@ -281,6 +289,9 @@ func (a *attacher) attachBatch(
 	if err != nil {
 		return nil, fmt.Errorf("look for the exchanges of scores: %w", err)
 	}
+	if lookups, err = a.dropErased(store, lookups); err != nil {
+		return nil, fmt.Errorf("drop the late scores of erased users: %w", err)
+	}
 
 	states := make(map[*waiting.Entry]table.ScoreState)
 	var attached []*lookup
@@ -301,6 +312,25 @@ func (a *attacher) attachBatch(
 	}
 	store.waiting.Record(states)
 	return states, nil
+}
+
+// dropErased deletes the scores that an erasure would have deleted, had they arrived in time. It returns the others.
+func (a *attacher) dropErased(store *scoreStore, lookups []*lookup) (kept []*lookup, err error) {
+	isErased := make(map[table.Digest]bool)
+	for _, l := range lookups {
+		isUndecided := l.exchange == nil && len(l.matches) > 0 && !l.isAmbiguous // Its exchange is still pending.
+		if !isUndecided && a.tombstones.matchesScore(l.entry, l.exchange) {
+			isErased[l.entry.ID] = true
+		} else {
+			kept = append(kept, l)
+		}
+	}
+	if len(isErased) == 0 {
+		return kept, nil
+	}
+	count, err := store.waiting.Erase(func(entry *waiting.Entry) bool { return isErased[entry.ID] })
+	a.dropped.Add(uint64(count))
+	return kept, err
 }
 
 // appendScores stores the scores of lookups that have an exchange. Each goroutine takes several, because growing a new

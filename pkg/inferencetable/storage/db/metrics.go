@@ -95,8 +95,9 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 		"Total number of failed Trino queries, excluding those that the client cancelled.")
 	counter("sidenote_table_duplicate_events_total", exchanges.Duplicates,
 		"Total number of accepted events that had been stored before.")
-	counter("sidenote_table_erased_events_total", exchanges.ErasedEvents,
-		"Total number of accepted events that were dropped because they arrived after the erasure of their exchange.")
+	counter("sidenote_table_erased_events_total", exchanges.ErasedEvents+db.attacher.dropped.Load(),
+		"Total number of accepted events, including scores, that were dropped because they arrived after an erasure that "+
+			"covers them.")
 	counter("sidenote_table_early_expiries_total", exchanges.EarlyExpiries,
 		"Total number of request or response events that were stored unpaired before the join window ended, because too "+
 			"many events were pending.")

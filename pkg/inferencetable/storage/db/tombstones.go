@@ -25,6 +25,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
@@ -100,7 +101,25 @@ func (s *tombstoneStore) load() error {
 }
 
 func (s *tombstoneStore) matches(x *table.Exchange) bool {
-	return slices.ContainsFunc(*s.sets.Load(), func(set *rowfilter.TombstoneSet) bool { return set.Matches(x) })
+	return s.anySet(func(set *rowfilter.TombstoneSet) bool { return set.Matches(x) })
+}
+
+// matchesScore is [rowfilter.TombstoneSet.MatchesScore] for all tombstones.
+func (s *tombstoneStore) matchesScore(entry *waiting.Entry, x *table.Exchange) bool {
+	return s.anySet(func(set *rowfilter.TombstoneSet) bool { return set.MatchesScore(lateScore(entry), x) })
+}
+
+// matchesScoreOfAny is [rowfilter.TombstoneSet.MatchesScoreOfAny] for all tombstones.
+func (s *tombstoneStore) matchesScoreOfAny(entry *waiting.Entry) bool {
+	return s.anySet(func(set *rowfilter.TombstoneSet) bool { return set.MatchesScoreOfAny(lateScore(entry)) })
+}
+
+func (s *tombstoneStore) anySet(matches func(*rowfilter.TombstoneSet) bool) bool {
+	return slices.ContainsFunc(*s.sets.Load(), matches)
+}
+
+func lateScore(e *waiting.Entry) rowfilter.LateScore {
+	return rowfilter.LateScore{ID: e.Score.ID, EventTime: e.EventTime, Where: e.Where, Namespaces: e.Namespaces}
 }
 
 // importJournal reads the new tombstones of other processes. If there are any, it puts them into effect and calls apply.

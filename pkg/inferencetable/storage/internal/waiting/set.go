@@ -46,6 +46,7 @@ type Entry struct {
 	Where      map[string]string `json:"where,omitempty"`
 	Namespaces []string          `json:"namespaces,omitzero"`
 	ReceivedAt time.Time         `json:"received_at"`
+	EventTime  time.Time         `json:"event_time,omitzero"`
 	// IsAwaited may be nil. It is true while the request that added the entry searches for the exchange. [Set.TakeNew]
 	// and [Set.TakeDue] then skip the entry, so that it is not searched for and stored twice.
 	IsAwaited *atomic.Bool `json:"-"`
