@@ -29,7 +29,8 @@ func checkCopyPath(path string) error {
 		return fmt.Errorf("invalid --copy %q: must be the name of a new file, such as copy.jsonl", path)
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("invalid --copy: %s exists, and may be the only copy of erased data. Choose another name", path)
+		return fmt.Errorf("invalid --copy: %s exists, and may be the only copy of erased data. "+
+			"Keep it, and choose another name", path)
 	}
 	return nil
 }

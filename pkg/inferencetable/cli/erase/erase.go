@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/tempfiles"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
@@ -163,10 +164,12 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if strings.HasPrefix(o.reason, "--") { // An empty variable in a script must not drop --dry-run or --copy.
 		return fmt.Errorf("--reason needs a text before %s", o.reason)
 	}
+	tempfiles.WarnOfLeftovers(command.ErrOrStderr(), o.copyPath) // Without --copy, it checks the working directory.
 	if err := checkCopyPath(o.copyPath); err != nil && command.Flags().Changed("copy") {
 		return err
 	}
 
+	defer tempfiles.CancelOnHangup(command)()
 	ctx := command.Context()
 	out := command.OutOrStdout()
 	targets, err := o.connect(ctx, filter, command.ErrOrStderr())
@@ -293,6 +296,10 @@ func (o *eraseOptions) eraseAll(
 	var errs []error
 	for _, target := range targets {
 		errs = append(errs, target.erase(ctx, request, o.isDryRun, report))
+	}
+	if errors.Join(errs...) != nil && report.copied != nil && !o.isDryRun {
+		errs = append(errs, fmt.Errorf("the erasure did not finish. Keep %s, because a second copy would not include what "+
+			"is already erased. Run the command again, without --copy or with another name", o.copyPath))
 	}
 	if o.isDryRun {
 		fmt.Fprintln(out, "Dry run: nothing was erased. What follows would hold after the erasure.\n"+dryRunNote)

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/tableprogress"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/tempfiles"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -64,7 +65,8 @@ innermost selected one is written.
 
 --format rows writes Parquet for predictive models, with one row per instance. The
 columns are time, correlation_id, request_id, row, revision and sampled_rate, and
-then the features, outputs, scores and labels.
+then the features, outputs, scores and labels. Further lists of the responses, such
+as probabilities, and the attributes, as metadata.NAME, come last.
 
 For LLMs, --format chats writes one JSON line per chat, for fine-tuning with TRL.
 --format evals writes one test case per request, for Inspect AI and promptfoo.
@@ -172,7 +174,9 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return err
 	}
 
+	defer tempfiles.CancelOnHangup(command)()
 	ctx, stderr := command.Context(), command.ErrOrStderr()
+	tempfiles.WarnOfLeftovers(stderr, o.output)
 	source, err := o.from.OpenFor(ctx, backends, stderr, &filter)
 	if err != nil {
 		return err

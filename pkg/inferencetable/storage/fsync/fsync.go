@@ -98,10 +98,13 @@ type AtomicFile struct {
 	path   string
 }
 
+// TempPattern matches the names of the temporary files of [CreateAtomic].
+const TempPattern = ".sidenote-*.tmp"
+
 // CreateAtomic starts a file that only its owner can read. The temporary file is beside path, and has a random name, so
 // that several processes can write at the same time. A crash leaves the temporary file behind.
 func CreateAtomic(syncer Syncer, path string) (*AtomicFile, error) {
-	temp, err := os.CreateTemp(filepath.Dir(path), ".sidenote-*.tmp")
+	temp, err := os.CreateTemp(filepath.Dir(path), TempPattern)
 	if err != nil {
 		// Remove the temporary file's name from the error, because that name means nothing to the user.
 		if pathErr, isPathErr := errors.AsType[*os.PathError](err); isPathErr {
