@@ -37,6 +37,17 @@ func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
 	return batch
 }
 
+// FurtherLists is [rows.Reader.FurtherLists]. Call it after [Exchange.Rows] has found rows with the same reader.
+func (x *Exchange) FurtherLists(reader *rows.Reader) []rows.List {
+	lists := reader.FurtherLists()
+	if x.Redacted {
+		for _, list := range lists {
+			markRedacted(list.Frame.Cells)
+		}
+	}
+	return lists
+}
+
 func markRedacted(cells []rows.Cell) {
 	for i := range cells {
 		cells[i].IsRedacted = cells[i].Kind == rows.CellCategory && HasPlaceholder(cells[i].Category)

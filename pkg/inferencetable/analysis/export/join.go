@@ -45,6 +45,8 @@ func compareEntries(a, b labelEntry) int {
 	return cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(a.row, b.row))
 }
 
+const changingLabelsURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/table/export.md#labels-that-change-over-time"
+
 // keySeparator joins the parts of a key. It is invalid UTF-8, so it cannot occur within a part.
 const keySeparator = "\xff"
 
@@ -104,8 +106,8 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 		earlier, later := j.entries[i], j.entries[i-1]
 		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {
 			return nil, fmt.Errorf("labels %d and %d of the file differ, but have the same %s: "+
-				"add a feature or an ID that tells them apart, or remove one",
-				earlier.record+1, later.record+1, j.summary.Key)
+				"add a feature or an ID that tells them apart, or remove one. If a label changes over time, export without "+
+				"--labels, and use the ASOF JOIN in %s", earlier.record+1, later.record+1, j.summary.Key, changingLabelsURL)
 		}
 	}
 	all := len(j.entries)

@@ -31,8 +31,9 @@ type RowOptions struct {
 }
 
 // WriteRows writes a flat Parquet file with one row per instance, oldest first. Its columns are time, correlation_id,
-// request_id, row, revision and sampled_rate, and then the features, the outputs, the scores and the labels. It writes
-// nothing if there are no rows, and fails if the exchanges went to several models with different features.
+// request_id, row, revision and sampled_rate, and then the features, the outputs, the scores, the labels, the
+// further lists and the attributes. It writes nothing if there are no rows, and fails if the exchanges went to several
+// models with different features.
 func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOptions) (*Summary, error) {
 	spill, err := createSpillFile(options.TempDir)
 	if err != nil {
@@ -48,7 +49,9 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 		outputProblems:  make(map[rows.Problem]int),
 		namesProblems:   make(map[rows.Problem]int),
 		omissions:       make(map[rows.Omission]int),
+		attributes:      attributeColumns{byName: make(map[string]*column)},
 	}
+	r.lists = furtherLists{schema: r.schema, problems: make(map[string]rows.Problem), isDistinct: make(map[columnKey]bool)}
 	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts, WithScores: true}
 	for x, err := range e.read(ctx, query, &r.summary) {
 		if err != nil {
@@ -75,11 +78,13 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 
 // rowExport is the state of WriteRows. add collects columns and buffers rows on disk, and write then emits Parquet.
 type rowExport struct {
-	reader  rows.Reader
-	spill   *spillFile
-	schema  *schema
-	batch   batch
-	summary Summary
+	reader     rows.Reader
+	spill      *spillFile
+	schema     *schema
+	batch      batch
+	summary    Summary
+	lists      furtherLists
+	attributes attributeColumns
 	// join matches labels with rows. It is nil for an export without labels.
 	join *labelJoin
 	// These maps count the rows that could not be decoded in full, by cause.
@@ -102,25 +107,30 @@ func (r *rowExport) add(x *table.Exchange) error {
 	if read.NamesProblem != rows.ProblemNone {
 		r.namesProblems[read.NamesProblem] += read.Count
 	}
-	for _, omission := range slices.Concat(read.Features.Omitted, read.Outputs.Omitted) {
-		if len(r.omissions) < maxColumns || r.omissions[omission] > 0 {
-			r.omissions[omission] += read.Count
-		}
-	}
 
-	ids, err := r.schema.addFrame(r.batch.columns[:0], featureRole, &read.Features, read.Count)
+	hasFailed := x.HasFailed()
+	ids, err := r.schema.addFrame(r.batch.columns[:0], columnKey{role: featureRole}, &read.Features, read.Count, hasFailed)
 	if err != nil {
 		return err
 	}
 	if err := r.schema.addOrigin(x, ids); err != nil {
 		return err
 	}
-	if ids, err = r.schema.addFrame(ids, outputRole, &read.Outputs, read.Count); err != nil {
+	if ids, err = r.schema.addFrame(ids, columnKey{role: outputRole}, &read.Outputs, read.Count, hasFailed); err != nil {
 		return err
 	}
 	scores := newScoreFrame(x.Scores, read.Count)
-	if ids, err = r.schema.addFrame(ids, scoreRole, &scores, read.Count); err != nil {
+	if ids, err = r.schema.addFrame(ids, columnKey{role: scoreRole}, &scores, read.Count, hasFailed); err != nil {
 		return err
+	}
+	ids, lists := r.lists.add(ids, x.FurtherLists(&r.reader), read.Count)
+	frames := append([]*rows.Frame{&read.Features, &read.Outputs, &scores}, lists...)
+	for _, frame := range frames {
+		for _, omission := range frame.Omitted {
+			if len(r.omissions) < maxColumns || r.omissions[omission] > 0 {
+				r.omissions[omission] += read.Count
+			}
+		}
 	}
 
 	r.batch = batch{
@@ -132,14 +142,15 @@ func (r *rowExport) add(x *table.Exchange) error {
 		revision:        x.Revision,
 		sampledRate:     *cmp.Or(x.SampledRate, new(int64(1))),
 		rows:            read.Count,
+		attributes:      r.attributes.add(r.batch.attributes[:0], x),
 		columns:         ids,
 		cells:           r.batch.cells[:0],
 	}
 	for row := range read.Count {
 		start := len(r.batch.cells)
-		r.batch.cells = append(r.batch.cells, read.Features.Row(row)...)
-		r.batch.cells = append(r.batch.cells, read.Outputs.Row(row)...)
-		r.batch.cells = append(r.batch.cells, scores.Row(row)...)
+		for _, frame := range frames {
+			r.batch.cells = append(r.batch.cells, frame.Row(row)...)
+		}
 		if slices.ContainsFunc(r.batch.cells[start:], func(cell rows.Cell) bool { return cell.IsRedacted }) {
 			r.summary.Placeholders++
 		}
@@ -180,12 +191,18 @@ func (r *rowExport) layOut(labels *Labels) error {
 		r.schema.place(r.join.columns)
 		columns = append(columns, r.join.columns...)
 	}
+	// Place these last, so that they change neither the names nor the positions of the other columns.
+	further := append(r.lists.settle(), r.attributes.sorted()...)
+	r.schema.place(further)
+	columns = append(columns, further...)
 
 	r.summary.Notes = slices.Concat(
 		describeProblems("No features in", r.featureProblems),
 		describeProblems("No outputs in", r.outputProblems),
 		describeProblems("Positions instead of names in", r.namesProblems),
 		describeOmissions(r.omissions),
+		r.lists.describe(),
+		r.attributes.describe(),
 		describeColumns(columns, r.summary.Records),
 		originNotes,
 	)
@@ -245,8 +262,12 @@ func (r *rowExport) fillRow(values []flatparquet.Value, row int) {
 		{Kind: flatparquet.Number, Number: float64(b.sampledRate)},
 	})
 	for i, id := range b.columns {
-		column := r.schema.columns[id]
-		values[column.position] = column.convert(b.cells[row*len(b.columns)+i])
+		if column := r.schema.columns[id]; column != nil {
+			values[column.position] = column.convert(b.cells[row*len(b.columns)+i])
+		}
+	}
+	for _, a := range b.attributes {
+		values[r.attributes.byName[a.name].position] = optionalText(a.value)
 	}
 	if r.join != nil {
 		r.join.fillRow(values, b, row)

@@ -47,54 +47,16 @@ var fixedFields = []flatparquet.Field{
 	{Name: WeightName, Kind: flatparquet.Number},
 }
 
-// role says whether a column is a feature, output, score or label. It prefixes the name after a collision.
+// role says what a column holds. It prefixes the name after a collision.
 type role string
 
 const (
-	featureRole role = "feature"
-	outputRole  role = "output"
-	scoreRole   role = "score"
-	labelRole   role = "label"
+	featureRole   role = "feature"
+	outputRole    role = "output"
+	scoreRole     role = "score"
+	labelRole     role = "label"
+	attributeRole role = "attribute"
 )
-
-type columnKey struct {
-	role role
-	name string
-}
-
-// column is a feature, an output, a score or a label.
-type column struct {
-	columnKey
-	// rows counts the rows that include the column, even if empty. numbers and texts count its values by type.
-	rows, numbers, texts int
-	// redacted counts the redacted values. They are not included in texts.
-	redacted int
-	// fieldName and position say where the column is in the file. They are set by schema.place.
-	fieldName string
-	position  int
-}
-
-// kind returns the column's type: Text if any value is text or all values are redacted, and otherwise Number.
-func (c *column) kind() flatparquet.Kind {
-	isAllRedacted := c.redacted > 0 && c.numbers == 0
-	if c.texts > 0 || isAllRedacted {
-		return flatparquet.Text
-	}
-	return flatparquet.Number
-}
-
-func (c *column) convert(cell rows.Cell) flatparquet.Value {
-	switch {
-	case cell.Kind == rows.CellMissing:
-		return flatparquet.Value{}
-	case c.kind() == flatparquet.Text:
-		return flatparquet.Value{Kind: flatparquet.Text, Text: cell.String()}
-	case cell.Kind == rows.CellCategory: // A placeholder among numbers.
-		return flatparquet.Value{}
-	default:
-		return flatparquet.Value{Kind: flatparquet.Number, Number: cell.Number}
-	}
-}
 
 // origin is the model that an exchange went to.
 type origin struct {
@@ -119,6 +81,8 @@ type schema struct {
 	// columns is in the order of their first appearance. The index of a column is its ID.
 	columns []*column
 	ids     map[columnKey]int
+	// listColumns counts the columns of further lists, which have a limit of their own.
+	listColumns int
 	// features[origin][id] is true if column id is a feature of that origin. Slices end at their last true element.
 	features map[origin][]bool
 
@@ -126,16 +90,19 @@ type schema struct {
 	takenNames map[string]bool
 }
 
-// addFrame counts the values of a frame, and appends the IDs of its columns to ids.
-func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int) ([]int, error) {
+// addFrame counts the values of a frame, and appends the IDs of its columns to ids. key says what the columns hold.
+func (s *schema) addFrame(ids []int, key columnKey, frame *rows.Frame, rowCount int, hasFailed bool) ([]int, error) {
 	for i, name := range frame.Names {
-		key := columnKey{role: role, name: name}
+		key.name = name
 		id, isKnown := s.ids[key]
 		if !isKnown {
-			if id = len(s.columns); id == maxColumns {
+			if key.list != "" {
+				s.listColumns++
+			} else if len(s.columns)-s.listColumns == maxColumns {
 				return nil, table.Invalidf("the requests have more than %d different features and outputs: "+
 					"select fewer with --where, --since or --until", maxColumns)
 			}
+			id = len(s.columns)
 			s.ids[key] = id
 			s.columns = append(s.columns, &column{columnKey: key})
 		}
@@ -143,15 +110,12 @@ func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int)
 
 		column := s.columns[id]
 		column.rows += rowCount
+		counts := &column.valueCounts
+		if hasFailed {
+			counts = &column.failed
+		}
 		for row := range rowCount {
-			switch cell := frame.Row(row)[i]; {
-			case cell.IsRedacted:
-				column.redacted++
-			case cell.Kind == rows.CellNumber:
-				column.numbers++
-			case cell.Kind == rows.CellCategory:
-				column.texts++
-			}
+			counts.count(frame.Row(row)[i])
 		}
 	}
 	return ids, nil
@@ -204,8 +168,9 @@ func (s *schema) checkOrigins() (notes []string, err error) {
 	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil
 }
 
+// withRole returns the columns of a role, without those of further lists.
 func (s *schema) withRole(role role) []*column {
-	return slices.DeleteFunc(slices.Clone(s.columns), func(c *column) bool { return c.role != role })
+	return slices.DeleteFunc(slices.Clone(s.columns), func(c *column) bool { return c.role != role || c.list != "" })
 }
 
 // place appends columns to the fields of the file. A column whose name is taken gets its role as a prefix. Names are
@@ -281,7 +246,7 @@ func OriginalNames(fields []string, isOriginal func(name string) bool) (names []
 
 // describeColumns returns notes on columns that were renamed, mix types, are absent from some rows, or are redacted.
 func describeColumns(columns []*column, totalRows int) []string {
-	var renamed, mixed, partial []string
+	var renamed, mixed, misfits, partial []string
 	redacted := make(map[flatparquet.Kind][]string)
 	for _, c := range slices.SortedFunc(slices.Values(columns), func(a, b *column) int {
 		return cmp.Compare(a.position, b.position)
@@ -290,15 +255,18 @@ func describeColumns(columns []*column, totalRows int) []string {
 		if c.fieldName != c.name {
 			renamed = append(renamed, strutil.Preview(c.name)+" to "+name)
 		}
-		if c.texts > 0 && c.numbers > 0 {
-			counts := strutil.Count(c.numbers, "number") + ", " + strutil.Count(c.texts, "string")
+		if deciding := c.deciding(); deciding.texts > 0 && deciding.numbers > 0 {
+			counts := strutil.Count(deciding.numbers, "number") + ", " + strutil.Count(deciding.texts, "string")
 			mixed = append(mixed, name+" ("+counts+")")
+		}
+		if c.failed.texts > 0 && c.kind() == flatparquet.Number {
+			misfits = append(misfits, name+" ("+strutil.Count(c.failed.texts, "row")+")")
 		}
 		if c.role == featureRole && c.rows < totalRows {
 			partial = append(partial, name+" ("+strutil.Count(totalRows-c.rows, "row")+")")
 		}
-		if c.redacted > 0 {
-			redacted[c.kind()] = append(redacted[c.kind()], name+" ("+strutil.Count(c.redacted, "row")+")")
+		if count := c.redacted + c.failed.redacted; count > 0 {
+			redacted[c.kind()] = append(redacted[c.kind()], name+" ("+strutil.Count(count, "row")+")")
 		}
 	}
 
@@ -310,6 +278,7 @@ func describeColumns(columns []*column, totalRows int) []string {
 	}
 	addNote("Renamed, because the name is taken", renamed)
 	addNote("Written as text, because the type varies", mixed)
+	addNote("NULL where a failed request has text instead of a number", misfits)
 	addNote("NULL where a request lacks the feature", partial)
 	addNote("A placeholder where the value was redacted", redacted[flatparquet.Text])
 	addNote("NULL where the number was redacted", redacted[flatparquet.Number])

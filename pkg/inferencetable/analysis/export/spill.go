@@ -25,6 +25,7 @@ type batch struct {
 	correlationID, requestID, responseID, revision string
 	sampledRate                                    int64
 	rows                                           int
+	attributes                                     []attribute
 	// columns lists the column IDs. cells is in row-major order.
 	columns []int
 	cells   []rows.Cell
@@ -63,6 +64,10 @@ func (s *spillFile) write(b *batch) error {
 	}
 	for _, text := range []string{b.correlationID, b.requestID, b.clientRequestID, b.responseID, b.revision} {
 		record = appendText(record, text)
+	}
+	record = binary.AppendVarint(record, int64(len(b.attributes)))
+	for _, a := range b.attributes {
+		record = appendText(appendText(record, a.name), a.value)
 	}
 	for _, id := range b.columns {
 		record = binary.AppendVarint(record, int64(id))
@@ -115,7 +120,10 @@ func (s *spillFile) read(b *batch) error {
 	for _, text := range []*string{&b.correlationID, &b.requestID, &b.clientRequestID, &b.responseID, &b.revision} {
 		*text = record.text()
 	}
-	b.columns, b.cells = b.columns[:0], b.cells[:0]
+	b.attributes, b.columns, b.cells = b.attributes[:0], b.columns[:0], b.cells[:0]
+	for range record.integer() {
+		b.attributes = append(b.attributes, attribute{name: record.text(), value: record.text()})
+	}
 	for range width {
 		b.columns = append(b.columns, int(record.integer()))
 	}

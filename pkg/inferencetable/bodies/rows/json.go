@@ -103,8 +103,10 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 	for name, value := range jsonview.Fields(document) {
 		switch {
 		case name == "outputs" && tensor.IsList(value):
+			p.markOutput(document, name)
 			return p.parseTensors(tensor.FromJSON(value, binary))
 		case name == "outputs", name == "predictions":
+			p.markOutput(document, name)
 			result := p.parseBatch(value)
 			result.declaredRows = seriesLength(value)
 			return result

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
@@ -22,6 +24,8 @@ type parser struct {
 	problem  Problem
 	maxCells int
 	role     bodyRole
+	// envelope is set if the body is a response that can have lists besides its outputs.
+	envelope envelope
 
 	// The fields below are buffers that are reused from one body to the next.
 	cells      []Cell
@@ -42,11 +46,7 @@ const (
 // the content, because custom servers use any path. For a response, batchRows is the number of rows in its request, or
 // 0 if the request may be a single row.
 func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
-	p.problem = ProblemNone
-	p.role = role
-	p.cells = p.cells[:0]
-	p.arrays = p.arrays[:0]
-	p.records.reset(p.maxCells)
+	p.reset(role)
 
 	var result layouts
 	kind, text := body.Kind(), jsonview.View(body.Data)
@@ -73,6 +73,20 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		return noLayout(p.problem)
 	}
 	return result
+}
+
+func (p *parser) reset(role bodyRole) {
+	p.problem = ProblemNone
+	p.role = role
+	p.envelope = envelope{outputs: p.envelope.outputs[:0]}
+	p.cells = p.cells[:0]
+	p.arrays = p.arrays[:0]
+	p.records.reset(p.maxCells)
+}
+
+// markOutput notes that a field of a response holds outputs, and that the other fields do not unless they are marked.
+func (p *parser) markOutput(response gjson.Result, name string) {
+	p.envelope = envelope{object: response, outputs: append(p.envelope.outputs, name)}
 }
 
 func (p *parser) fail(problem Problem) {

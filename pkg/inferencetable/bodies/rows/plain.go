@@ -43,8 +43,11 @@ func (p *parser) parsePlainResponse(object gjson.Result, batchRows int) layouts 
 		switch {
 		case !value.IsArray() || seriesLength(value) != batchRows:
 		case startsWith(value.Raw, "[{"):
+			p.envelope.outputs = nil // The records replace the lists before them.
+			p.markOutput(object, name)
 			return p.parseRecords(value)
 		default:
+			p.markOutput(object, name)
 			p.addList(name, value)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -23,9 +25,9 @@ type Reader struct {
 	// MaxCells overrides the package's MaxCells, unless it is 0. A cell takes 32 bytes.
 	MaxCells int
 
-	request, response parser
-	namer             columnNamer
-	batch             Batch
+	request, response, further parser
+	namer                      columnNamer
+	batch                      Batch
 }
 
 // Source is the exchange that a Reader reads.
@@ -47,6 +49,7 @@ func (r *Reader) Read(source Source) *Batch {
 	featureNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
 	r.request.maxCells = cmp.Or(r.MaxCells, MaxCells)
 	r.response.maxCells = r.request.maxCells
+	r.response.envelope.object = gjson.Result{} // A failed response is not parsed.
 
 	source.Request, source.Response = contents.AsParsed(source.Request), source.Response.InUTF8()
 	if isStreamOrTokens(source.Response) {

@@ -230,7 +230,9 @@ func TestExportRows(t *testing.T) {
 		labels:     "customer,month,label\n17,1,0\n8,1,0\n17.0,2,1",
 		wantStatus: 2,
 		wantStderr: "Error: labels 1 and 3 of the file differ, but have the same customer: " +
-			"add a feature or an ID that tells them apart, or remove one",
+			"add a feature or an ID that tells them apart, or remove one. If a label changes over time, export without " +
+			"--labels, and use the ASOF JOIN in " +
+			"https://github.com/sidenote-dev/sidenote/blob/main/docs/table/export.md#labels-that-change-over-time",
 	}, {
 		name:       "a key without labels",
 		exchanges:  orders,
