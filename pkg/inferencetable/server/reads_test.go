@@ -360,3 +360,38 @@ func TestTurnsThatADownloadAddsAreRecorded(t *testing.T) {
 		t.Errorf("got %+v, want one line with the match and the added turn", lines)
 	}
 }
+
+func TestRejectedSearchIsRecordedWithoutFields(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	s.send("request", "turn-1", firstRequest)
+	header := http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/x-www-form-urlencoded"}}
+	// takeReads fails if a line has the word parcel.
+	for _, test := range []struct{ route, query string }{
+		{"GET /{$}", "search=error+for+parcel_4711%3Dblocked"},
+		{"GET /{$}", "search=parcel_4711%3Dblocked"},
+		{"GET /{$}", "search=error+parcel_4711>blocked"},
+		{"GET /usage", "search=error+score.parcel%3D1"},
+		{"GET /api/v1/search", "search=error&parcel_4711=blocked"},
+		{"GET /api/v1/search", "search=error&parcel_4711>blocked"},
+		{"POST /api/v1/search", "search=error&parcel_4711=blocked"},
+		// The CLI rejects these searches itself, after an empty result.
+		{"GET /api/v1/search", "search=error&parcel_4711=blocked&_allow_unknown_fields=true"},
+		{"POST /api/v1/count", "search=error&parcel_4711=blocked&_allow_unknown_fields=true"},
+	} {
+		method, path, _ := strings.Cut(strings.TrimSuffix(test.route, "{$}"), " ")
+		if method == http.MethodGet {
+			s.do(method, s.uiURL+path+"?"+test.query, header, "")
+		} else {
+			s.do(method, s.uiURL+path, header, test.query)
+		}
+		lines := s.takeReads(true)
+		if len(lines) != 1 || lines[0].Reader != "127.0.0.1" || lines[0].Route != test.route || len(lines[0].Fields) > 0 {
+			t.Errorf("%+v: got %+v, want one line without fields", test, lines)
+		}
+	}
+
+	s.do(http.MethodGet, s.uiURL+"/api/v1/search?search=nothing&topic=shipping&_allow_unknown_fields=true", header, "")
+	if lines := s.takeReads(true); len(lines) != 1 || !slices.Equal(lines[0].Fields, []string{"search", "topic"}) {
+		t.Errorf("got %+v, want the fields of a valid search without results", lines)
+	}
+}

@@ -91,15 +91,29 @@ func (s *Server) register(prefix string, routes []route) {
 	for _, route := range routes {
 		s.mux.HandleFunc(route.method+" "+prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
 			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
+			readlog.Describe(r, params.filter, false)
 			if err == nil {
-				readlog.Describe(r, params.filter, false)
 				err = route.handle(w, r, params)
+				s.recordUnknownFields(r, err)
+			} else {
+				readlog.Reject(r.Context(), err)
 			}
 			if err != nil {
 				s.writeError(w, r, err)
 			}
 		})
 	}
+}
+
+// recordUnknownFields keeps the names of unknown fields out of the audit log. err is the result of the handler.
+func (s *Server) recordUnknownFields(r *http.Request, err error) {
+	_, isUnknown := errors.AsType[*table.UnknownFieldError](err)
+	if isUnknown || errors.Is(err, table.ErrBusy) {
+		readlog.Reject(r.Context(), err)
+	}
+	readlog.CheckEmptySearch(r.Context(), func(filter table.Filter) error {
+		return table.CheckFields(readlog.Skip(r.Context()), s.store, filter)
+	})
 }
 
 // admit wraps a handler, so that each request first waits for the memory budget, and has its filter validated.
@@ -193,13 +207,14 @@ func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
 		}
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 		params, err := parseParameters(r.Method, r.URL.RawQuery+"&"+string(form), options)
+		readlog.Describe(r, params.filter, false)
 		if err == nil {
 			err = params.resolve(r.Context(), s.store)
 		}
 		if err != nil {
+			readlog.Reject(r.Context(), err)
 			return err
 		}
-		readlog.Describe(r, params.filter, false)
 		return handle(w, r, params)
 	}
 }

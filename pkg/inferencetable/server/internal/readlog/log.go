@@ -9,6 +9,7 @@ package readlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
@@ -88,6 +89,31 @@ func Describe(r *http.Request, filter table.Filter, isPoll bool) {
 	update(r.Context(), func(rec *record) {
 		rec.route, rec.path, rec.filter, rec.isPoll = r.Pattern, r.URL.Path, filter, isPoll
 	})
+}
+
+// Reject notes that the filter of a request has not passed its checks. Its lines then have no field names, because an
+// unknown name is a word that the reader has typed. If the cause is an invalid filter, the request always gets a line.
+func Reject(ctx context.Context, cause error) {
+	update(ctx, func(rec *record) {
+		rec.hidesFields, rec.isInvalid = true, errors.Is(cause, table.ErrInvalid)
+	})
+}
+
+// CheckEmptySearch calls [Reject] if a search of text has read no row, and names an unknown field. Call it for a
+// request whose client checks the fields itself, which it does only after an empty result.
+func CheckEmptySearch(ctx context.Context, check func(table.Filter) error) {
+	var filter table.Filter
+	update(ctx, func(rec *record) {
+		if !rec.hidesFields && !rec.hasLine && len(rec.batch.isNamed) == 0 {
+			filter = rec.filter
+		}
+	})
+	if !filter.ReadsTexts() {
+		return
+	}
+	if err := check(filter); err != nil {
+		Reject(ctx, err)
+	}
 }
 
 // Add records that the response has the text of a row.

@@ -40,6 +40,8 @@ type record struct {
 	isPoll, isHeld, hasLine bool
 	batch                   batch
 	timer                   *time.Timer
+	// hidesFields and isInvalid are set by [Reject].
+	hidesFields, isInvalid bool
 }
 
 // batch has the reads since the last flush.
@@ -108,7 +110,7 @@ func (r *record) hashView() uint64 {
 func (r *record) finish() {
 	r.isHeld = false
 	r.flush()
-	if !r.filter.ReadsTexts() {
+	if !r.filter.ReadsTexts() && !r.isInvalid {
 		return
 	}
 	isNews := r.log.remember(r.hashView(), maphash.String(seed, r.path)) || !r.isPoll
@@ -140,8 +142,12 @@ func (r *record) writeNamed() {
 	r.batch.unwritten = r.batch.unwritten[:0]
 }
 
-func (r *record) write(message string, rows int, named []namedRow, more ...any) {
+// fieldNames returns the sorted names of the filter's fields. It is never nil, so that a line has a list.
+func (r *record) fieldNames() []string {
 	fields := []string{}
+	if r.hidesFields {
+		return fields
+	}
 	for _, condition := range r.filter.AllConditions() {
 		fields = append(fields, condition.Field)
 	}
@@ -150,13 +156,16 @@ func (r *record) write(message string, rows int, named []namedRow, more ...any) 
 		fields = append(fields, name)
 	}
 	slices.Sort(fields)
+	return slices.Compact(fields)
+}
 
+func (r *record) write(message string, rows int, named []namedRow, more ...any) {
 	ids, conversationIDs := make([]string, len(named)), make([]string, len(named))
 	for i, row := range named {
 		ids[i], conversationIDs[i] = row.id, row.conversationID
 	}
 	line := []any{
-		"reader", r.reader, "route", r.route, "fields", slices.Compact(fields),
+		"reader", r.reader, "route", r.route, "fields", r.fieldNames(),
 		"rows", rows, "ids", ids, "conversations", conversationIDs,
 	}
 	r.log.logger.Info(message, append(line, more...)...)

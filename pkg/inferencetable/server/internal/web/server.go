@@ -260,6 +260,9 @@ func (s *Server) handleRoute(pattern string, route route) {
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
 		}
+		if err != nil {
+			readlog.Reject(r.Context(), err)
+		}
 		if err == nil {
 			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), user.querier, page.filter.Filter)
 		}
