@@ -11,16 +11,20 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"sigs.k8s.io/yaml"
 )
 
 // tokenCounterTest runs in the package of the guide's subscriber.
 const tokenCounterTest = `package main
 
 import (
+	"encoding/json"
 	"expvar"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -49,6 +53,29 @@ func TestDoubtfulRequestsAreApart(t *testing.T) {
 	}
 }
 
+func TestGatewayIsBilledOnlyForHostedModels(t *testing.T) {
+	var not map[string]string
+	if err := json.Unmarshal([]byte(os.Getenv("TRIGGER_NOT")), &not); err != nil {
+		t.Fatal(err)
+	}
+	for tenant, hasNot := range map[string]bool{"with": true, "without": false} {
+		// One request passes the gateway and llama. Another goes from the gateway to a hosted model.
+		for i, hop := range [][2]string{{"gateway", "llama"}, {"llama", "llama"}, {"gateway", "gpt"}} {
+			header := http.Header{"Ce-Id": {tenant + strconv.Itoa(i)}, "Ce-Source": {hop[0]}, "Ce-Genairequestmodel": {hop[1]}}
+			isFiltered := hasNot
+			for name, value := range not {
+				isFiltered = isFiltered && header.Get("Ce-"+name) == value
+			}
+			if !isFiltered {
+				sendData(header, tenant, "")
+			}
+		}
+		if got := tokens.Get(tenant); got == nil || got.String() != "14" {
+			t.Errorf("%s the Trigger's not: got %v tokens, want 14", tenant, got)
+		}
+	}
+}
+
 func TestCount(t *testing.T) {
 	send("a", "risk")
 	send("b", "risk")
@@ -69,10 +96,16 @@ func TestCount(t *testing.T) {
 }
 `
 
-func TestTokenCounterDeduplicatesEvents(t *testing.T) {
-	program := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(readFile(t, "docs/guides/language-models.md"))
-	if program == nil {
-		t.Fatal("the guide has no Go program")
+func TestBillingSubscriber(t *testing.T) {
+	guide := readFile(t, "docs/guides/language-models.md")
+	program := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(guide)
+	not := regexp.MustCompile(`- not:\s+exact: (\{.*?\})`).FindStringSubmatch(guide)
+	if program == nil || not == nil {
+		t.Fatal("the guide has no Go program, or no Trigger with a not")
+	}
+	notAsJSON, err := yaml.YAMLToJSON([]byte(not[1]))
+	if err != nil {
+		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	for name, content := range map[string]string{"main.go": program[1], "main_test.go": tokenCounterTest} {
@@ -83,6 +116,7 @@ func TestTokenCounterDeduplicatesEvents(t *testing.T) {
 
 	command := exec.CommandContext(t.Context(), "go", "test", "-vet=off",
 		filepath.Join(dir, "main.go"), filepath.Join(dir, "main_test.go"))
+	command.Env = append(os.Environ(), "TRIGGER_NOT="+string(notAsJSON))
 	if output, err := command.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, output)
 	}

@@ -8,6 +8,7 @@ package usage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -21,6 +22,9 @@ import (
 )
 
 const oneDay = 24 * time.Hour
+
+// ErrNeedsServer is the error of a querier that cannot count lost events, because it reads only a table's files.
+var ErrNeedsServer = errors.New("only a table server counts lost events")
 
 // LostEvents returns the number of events that the totals are known to lack, up to [Report.CountedUntil]. A shed
 // event does not count if the weight of a stored row makes up for it. isKnown is false if the count is 0 but a loss
@@ -103,6 +107,9 @@ func (r *Report) completenessWarnings() []string {
 		warn("Whether more events were lost is unknown: %s.", r.doubts.uncounted)
 	case r.doubts.uncounted != "":
 		warn("Whether events were lost is unknown: %s.", r.doubts.uncounted)
+	case r.doubts.needsServer && len(r.Rows) > 0:
+		warn("Whether events were lost is unknown. The total also omits any requests that overloaded sidecars have shed " +
+			"without raising a weight. Only a table server counts those: set --from to its URL.")
 	case c == nil && len(r.Rows) > 0:
 		warn("Whether events were lost is unknown.")
 	case c == nil || hasFindings:
@@ -125,7 +132,9 @@ func describeDays(days []string) string {
 // checkCompleteness records what the querier knows of lost events and removed rows. If it cannot tell, a report is
 // still useful, and says so.
 func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
-	if summaries, _ := ListCompleteness(ctx, querier, r.Filter); len(summaries) > 0 {
+	summaries, err := ListCompleteness(ctx, querier, r.Filter)
+	r.doubts.needsServer = errors.Is(err, ErrNeedsServer)
+	if len(summaries) > 0 {
 		r.sumCompleteness(summaries)
 		r.addMissingRequests(summaries)
 		if hasRowsWithoutSummary(ctx, querier, r.Filter, summaries) {

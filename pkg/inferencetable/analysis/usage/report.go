@@ -98,6 +98,8 @@ type lossDoubts struct {
 	signOfLoss completeness.ProofLimit
 	// unsettled says why the latest events of the period cannot be checked for losses yet, or is completeness.LimitNone.
 	unsettled completeness.ProofLimit
+	// needsServer is true if the report was made from files, without a table server.
+	needsServer bool
 }
 
 // reportBuilder holds what is needed only while a Report is computed.

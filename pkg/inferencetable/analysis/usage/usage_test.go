@@ -276,9 +276,9 @@ func TestRequestInFlightRaisesNoAdviceOnStreams(t *testing.T) {
 
 func TestMissingCostHasAWarning(t *testing.T) {
 	for want, x := range map[string]*table.Exchange{
-		"Failures and tokens are unknown for 1 request":   {Model: "a"},
-		"Tokens and their cost are unknown for 1 request": {Model: "a", InferenceStatus: "finished", Failed: new(false)},
-		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
+		"Failures and tokens are unknown for 1 request":                           {Model: "a"},
+		"Tokens and their cost are unknown, or known only in part, for 1 request": {Model: "a", InferenceStatus: "finished", Failed: new(false)},
+		"The cost omits 1 request without a price":                                {Model: "c", Status: 200, Failed: new(false)},
 	} {
 		x.Time = table.NewTimestamp(start)
 		engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{x}))

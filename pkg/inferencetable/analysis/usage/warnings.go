@@ -54,8 +54,9 @@ func (r *Report) Warnings() []string {
 			"Only a price per request is charged for those.", strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutTokens - r.Total.unanswered; count > 0 {
-		warn("Tokens and their cost are unknown for %s without final counts, such as timeouts, cancelled streams, and "+
-			"streams without stream_options.include_usage. With --enable-force-include-usage, vLLM counts in every stream.",
+		warn("Tokens and their cost are unknown, or known only in part, for %s without final counts, such as timeouts, "+
+			"cancelled streams, and streams without stream_options.include_usage. Any tokens that the model reported for "+
+			"them are included and billed. With --enable-force-include-usage, vLLM counts in every stream.",
 			strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutPrice; count > 0 && r.Prices != nil {

@@ -8,7 +8,6 @@ package tableclient
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -45,7 +44,7 @@ func (t *Table) Removals(ctx context.Context) (table.Removals, error) {
 // covers only the selected namespace.
 func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	if len(t.servers) == 0 {
-		return nil, errors.New("only a table server counts lost events")
+		return nil, usage.ErrNeedsServer
 	}
 	var all []completeness.Summary
 	for _, server := range t.servers {

@@ -103,3 +103,15 @@ func TestDownloadHasEveryWarningOfThePage(t *testing.T) {
 		}
 	}
 }
+
+func TestUsageOfADirectorySaysThatItCannotCountShedRequests(t *testing.T) {
+	t.Parallel()
+	source := clitest.NewTable(t)
+	source.AddChat(1, "Hello", "Hello")
+	source.MustFlush()
+	const warning = "Only a table server counts those"
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+source.Dir), 0, "sidecars have shed", warning)
+	if got := cli.Run(t, "usage --from "+source.URL); strings.Contains(got.String(), warning) {
+		t.Errorf("got %s from a server", got)
+	}
+}
