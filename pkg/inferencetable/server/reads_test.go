@@ -369,7 +369,7 @@ func TestRejectedSearchIsRecordedWithoutFields(t *testing.T) {
 	for _, test := range []struct{ route, query string }{
 		{"GET /{$}", "search=error+for+parcel_4711%3Dblocked"},
 		{"GET /{$}", "search=parcel_4711%3Dblocked"},
-		{"GET /{$}", "search=error+parcel_4711>blocked"},
+		{"GET /{$}", "search=error+status%3Dparcel"},
 		{"GET /usage", "search=error+score.parcel%3D1"},
 		{"GET /api/v1/search", "search=error&parcel_4711=blocked"},
 		{"GET /api/v1/search", "search=error&parcel_4711>blocked"},

@@ -321,6 +321,7 @@ func (s *Server) metricsHandler() http.Handler {
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
 	apiServer := api.NewServer(readlog.Table{Erasable: s.Database}, s.replays, s.options.Logger)
+	apiServer.TeamBy = s.options.TeamBy
 	apiServer.Feed, apiServer.Budget, apiServer.Prices = &s.feed, s.budget, s.options.Prices
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle(api.InternalPrefix+"/", apiServer)

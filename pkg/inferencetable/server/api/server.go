@@ -61,6 +61,8 @@ type Server struct {
 	Budget *membudget.Budget
 	// Prices is the price list that GET /prices returns.
 	Prices *usage.Prices
+	// TeamBy is the table's team attribute, for the filter of a tail.
+	TeamBy string
 
 	store   wholetable.Erasable
 	replays ReplaySaver

@@ -46,11 +46,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	if err := queryOptions(&query).decode(params.options); err != nil {
 		return err
 	}
-	info, err := s.store.ServerInfo(r.Context())
-	if err != nil {
-		return err
-	}
-	query.Filter.TeamBy = info.TeamBy
+	query.Filter.TeamBy = s.TeamBy
 	matcher, err := rowfilter.Compile(query.Filter)
 	if err != nil {
 		return err

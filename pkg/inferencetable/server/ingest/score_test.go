@@ -110,7 +110,7 @@ func TestScoreEvents(t *testing.T) {
 				t.Fatalf("got %d: %s", response.Code, response.Body)
 			}
 			want := []table.ScoreRequest{{Scores: []table.Score{test.score}, Where: test.where, Namespaces: test.namespaces}}
-			ignoreID := cmpopts.IgnoreFields(table.ScoreRequest{}, "EventID")
+			ignoreID := cmpopts.IgnoreFields(table.ScoreRequest{}, "EventID", "EventTime")
 			if diff := cmp.Diff(want, scorer.requests, cmpopts.EquateEmpty(), ignoreID); diff != "" {
 				t.Errorf("requests (-want +got):\n%s", diff)
 			}

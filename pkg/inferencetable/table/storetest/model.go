@@ -84,7 +84,8 @@ func (r *row) value(field string) any {
 	if field == "total_tokens" && (r.InputTokens != nil || r.OutputTokens != nil) {
 		return float64(orZero(r.InputTokens) + orZero(r.OutputTokens))
 	}
-	if !slices.Contains(attributeFields, field) && !strings.HasSuffix(field, numberAttribute) {
+	isExtra := strings.HasSuffix(field, numberAttribute) || strings.HasSuffix(field, addressAttribute)
+	if !slices.Contains(attributeFields, field) && !isExtra {
 		return r.columns[field]
 	}
 	if value, exists := r.Metadata[strings.TrimPrefix(field, "metadata.")]; exists {
