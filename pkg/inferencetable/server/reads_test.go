@@ -374,7 +374,7 @@ func TestRejectedSearchIsRecordedWithoutFields(t *testing.T) {
 		{"GET /api/v1/search", "search=error&parcel_4711=blocked"},
 		{"GET /api/v1/search", "search=error&parcel_4711>blocked"},
 		{"POST /api/v1/search", "search=error&parcel_4711=blocked"},
-		// The CLI rejects these searches itself, after an empty result.
+		// A client that checks the fields itself may do so only after the search.
 		{"GET /api/v1/search", "search=error&parcel_4711=blocked&_allow_unknown_fields=true"},
 		{"POST /api/v1/count", "search=error&parcel_4711=blocked&_allow_unknown_fields=true"},
 	} {

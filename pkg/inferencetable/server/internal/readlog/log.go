@@ -99,8 +99,8 @@ func Reject(ctx context.Context, cause error) {
 	})
 }
 
-// CheckEmptySearch calls [Reject] if a search of text has read no row, and names an unknown field. Call it for a
-// request whose client checks the fields itself, which it does only after an empty result.
+// CheckEmptySearch calls [Reject] if a search of text has read no row, and names an unknown field. A client can
+// turn off the server's check of the fields, and reject the search itself after it has the result.
 func CheckEmptySearch(ctx context.Context, check func(table.Filter) error) {
 	var filter table.Filter
 	update(ctx, func(rec *record) {
