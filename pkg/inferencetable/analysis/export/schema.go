@@ -200,7 +200,9 @@ func (s *schema) place(columns []*column) {
 			}
 		}
 		column.position = len(s.fields)
-		s.fields = append(s.fields, flatparquet.Field{Name: column.fieldName, Kind: column.kind()})
+		// Drift detection reads neither further lists nor attributes from the traffic, so it skips them in a reference.
+		isExtra := column.list != "" || column.role == attributeRole
+		s.fields = append(s.fields, flatparquet.Field{Name: column.fieldName, Kind: column.kind(), IsExtra: isExtra})
 	}
 }
 

@@ -116,8 +116,8 @@ func TestReadsOtherWriters(t *testing.T) {
 }
 
 func TestReadErrors(t *testing.T) {
-	valid := encode(t, []Field{{"a", Number}}, []Value{{}})
-	other := encode(t, []Field{{"b", Number}}, []Value{{}})
+	valid := encode(t, []Field{{Name: "a", Kind: Number}}, []Value{{}})
+	other := encode(t, []Field{{Name: "b", Kind: Number}}, []Value{{}})
 	for _, tc := range []struct {
 		files map[string][]byte
 		want  string
@@ -147,7 +147,7 @@ func TestReadErrors(t *testing.T) {
 func TestWritesRowGroupsAsItGoes(t *testing.T) {
 	long := textCell(strings.Repeat("a", 64<<10))
 	var file bytes.Buffer
-	writer := NewWriter(&file, []Field{{"z, a.b", Number}, {"a", Text}})
+	writer := NewWriter(&file, []Field{{Name: "z, a.b", Kind: Number}, {Name: "a", Kind: Text}})
 	var numbers, texts []rows.Cell
 	for i := range rowGroupBytes/len(long.Category) + 2 {
 		numbers, texts = append(numbers, rows.NumberCell(float64(i)), rows.Cell{}), append(texts, rows.Cell{}, long)

@@ -67,7 +67,9 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			p.columns = append(p.columns, describe(field))
+			column := describe(field)
+			_, column.IsExtra = p.file.Lookup(extraKeyPrefix + field.Name())
+			p.columns = append(p.columns, column)
 		}
 		return nil
 	})

@@ -38,6 +38,8 @@ type Column struct {
 	Unsupported string
 	// IsDecimal is true for the logical type DECIMAL.
 	IsDecimal bool
+	// IsExtra is true if the column was written from a [Field] with IsExtra.
+	IsExtra bool
 
 	leaf    *parquet.Column
 	convert converter

@@ -27,7 +27,12 @@ type Field struct {
 	Name string
 	// Kind is Number for DOUBLE, Text for STRING, or Time for a TIMESTAMP in UTC.
 	Kind Kind
+	// IsExtra is stored in the file's footer, and comes back as [Column.IsExtra]. Other programs ignore it.
+	IsExtra bool
 }
+
+// extraKeyPrefix and the name of an extra column form a key in the footer's metadata.
+const extraKeyPrefix = "sidenote.extra."
 
 // Writer writes a file with the plain encoding, data pages of version 1 and Snappy, which every reader supports. It
 // holds one row group in memory.
@@ -74,6 +79,11 @@ func NewWriter(out io.Writer, fields []Field) *Writer {
 		parquet.DataPageStatistics(false),
 		parquet.PageBufferSize(min(max(pageBudgetBytes/len(fields), minPageBytes), maxPageBytes)),
 	)
+	for _, field := range fields {
+		if field.IsExtra {
+			file.SetKeyValueMetadata(extraKeyPrefix+field.Name, "true")
+		}
+	}
 	return &Writer{file: file, fields: fields}
 }
 

@@ -52,6 +52,9 @@ func openParquet(path string) (*referenceFile, error) {
 	f := &referenceFile{Closer: reader}
 	var columns []flatparquet.Column
 	for _, column := range reader.Columns() {
+		if column.IsExtra { // An export's further lists and attributes have no counterpart in the traffic.
+			continue
+		}
 		if column.Unsupported != "" {
 			f.notes = append(f.notes, fmt.Sprintf("Note: the column %s of the reference cannot be read, because %s",
 				strutil.Preview(column.Name), column.Unsupported))

@@ -222,3 +222,24 @@ func TestExportOfSampledTrafficIsAReference(t *testing.T) {
 		t.Errorf("got %s, want status 0:\n%s", got, output)
 	}
 }
+
+func TestFurtherListsAndAttributesOfAnExportAreNotCompared(t *testing.T) {
+	var lines strings.Builder
+	for n := range 200 {
+		fmt.Fprintf(&lines, `{"instances":[{"age":%d,"metadata":{"team":1}}]} {"predictions":[%d],"p":[0.5],"age":[7]} `+
+			"team=risk tier=gold\n", n%5, n%2)
+	}
+	tt := clitest.NewTable(t)
+	tt.AddPredictions(lines.String())
+	reference := exportRows(t, tt)
+	if got, output := compareWithFile(t, tt, "accepted.parquet", reference); got != "0" || strings.Contains(output, "reference") {
+		t.Errorf("got %s, want status 0 and no note about the reference:\n%s", got, output)
+	}
+
+	// A feature that the traffic lacks is still listed, whatever its name.
+	other := clitest.NewTable(t)
+	other.AddPredictions(strings.ReplaceAll(lines.String(), `,"metadata":{"team":1}`, ""))
+	if _, output := compareWithFile(t, other, "accepted.parquet", reference); !strings.Contains(output, "no feature: metadata.team.") {
+		t.Errorf("want only metadata.team as an unmatched column:\n%s", output)
+	}
+}
