@@ -371,6 +371,7 @@ func TestRejectedSearchIsRecordedWithoutFields(t *testing.T) {
 		{"GET /{$}", "search=parcel_4711%3Dblocked"},
 		{"GET /{$}", "search=error+status%3Dparcel"},
 		{"GET /usage", "search=error+score.parcel%3D1"},
+		{"GET /replays", "search=error+for+parcel_4711%3Dblocked"},
 		{"GET /api/v1/search", "search=error&parcel_4711=blocked"},
 		{"GET /api/v1/search", "search=error&parcel_4711>blocked"},
 		{"POST /api/v1/search", "search=error&parcel_4711=blocked"},
@@ -393,5 +394,20 @@ func TestRejectedSearchIsRecordedWithoutFields(t *testing.T) {
 	s.do(http.MethodGet, s.uiURL+"/api/v1/search?search=nothing&topic=shipping&_allow_unknown_fields=true", header, "")
 	if lines := s.takeReads(true); len(lines) != 1 || !slices.Equal(lines[0].Fields, []string{"search", "topic"}) {
 		t.Errorf("got %+v, want the fields of a valid search without results", lines)
+	}
+}
+
+func TestErasureOfNothingIsRecordedWithoutUnknownFields(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	s.send("request", "turn-1", firstRequest)
+	for query, want := range map[string][]string{
+		"parcel_4711=blocked&_allow_unknown_fields=true": nil,
+		"parcel_4711=blocked":                            nil,
+		"topic=other&_allow_unknown_fields=true":         {"topic"},
+	} {
+		s.do(http.MethodDelete, s.uiURL+"/api/v1/exchanges?"+query, readerHeader(), "")
+		if lines := s.takeReads(true); len(lines) != 1 || !slices.Equal(lines[0].Fields, want) {
+			t.Errorf("%s: got %+v, want one line with the fields %q", query, lines, want)
+		}
 	}
 }

@@ -163,8 +163,9 @@ func (s *Server) streamErasure(
 	ended := make(chan error)
 	go func() {
 		var err error
-		result, err = erase(s.Budget.Background(r.Context()), report)
-		readlog.Erased(r.Context(), result.Exchanges)
+		ctx := s.Budget.Background(r.Context())
+		result, err = erase(ctx, report)
+		readlog.Erased(r.Context(), result.Exchanges, s.fieldChecker(ctx))
 		if err != nil && !errors.Is(err, table.ErrInvalid) {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}

@@ -113,9 +113,12 @@ func (s *Server) recordUnknownFields(r *http.Request, err error) {
 	if isUnknown || errors.Is(err, table.ErrBusy) {
 		readlog.Reject(r.Context(), err)
 	}
-	readlog.CheckEmptySearch(r.Context(), func(filter table.Filter) error {
-		return table.CheckFields(readlog.Skip(r.Context()), s.store, filter)
-	})
+	readlog.CheckEmptySearch(r.Context(), s.fieldChecker(r.Context()))
+}
+
+// fieldChecker returns a function by which the audit log checks that the fields of a filter exist.
+func (s *Server) fieldChecker(ctx context.Context) func(table.Filter) error {
+	return func(filter table.Filter) error { return table.CheckFields(readlog.Skip(ctx), s.store, filter) }
 }
 
 // admit wraps a handler, so that each request first waits for the memory budget, and has its filter validated.

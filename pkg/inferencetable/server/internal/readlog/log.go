@@ -165,7 +165,15 @@ func Hold(ctx context.Context) (release func(isSent bool)) {
 	}
 }
 
-// Erased writes the line for an erasure, or for a step of one, that has deleted a number of rows.
-func Erased(ctx context.Context, rows int) {
+// Erased writes the line for an erasure, or for a step of one, that has deleted a number of rows. If it has deleted
+// none, its filter may have an unknown field, so the line has field names only if check accepts the filter.
+func Erased(ctx context.Context, rows int, check func(table.Filter) error) {
+	var filter table.Filter
+	update(ctx, func(rec *record) { filter = rec.filter })
+	if rows == 0 {
+		if err := check(filter); err != nil {
+			Reject(ctx, err)
+		}
+	}
 	update(ctx, func(rec *record) { rec.write("erase", rows, nil) })
 }

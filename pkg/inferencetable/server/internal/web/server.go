@@ -220,7 +220,7 @@ func userTimeZone(r *http.Request) *time.Location {
 type route struct {
 	// handler must return an error only if it has written nothing.
 	handler func(http.ResponseWriter, *request) error
-	// hasOwnFields skips the check that the filter's fields exist in the table, for pages that filter other data.
+	// hasOwnFields accepts a filter whose fields do not exist in the table, for pages that filter other data.
 	hasOwnFields bool
 	// account optionally replaces the user's account in the memory budget.
 	account string
@@ -257,11 +257,10 @@ func (s *Server) handleRoute(pattern string, route route) {
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
 		readlog.Describe(r, page.filter.Filter, isFragment)
-		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
-			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
-		}
-		if err != nil {
+		if err = cmp.Or(err, filterErr); err != nil {
 			readlog.Reject(r.Context(), err)
+		} else {
+			err = checkFields(page, route.hasOwnFields)
 		}
 		if err == nil {
 			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), user.querier, page.filter.Filter)
@@ -278,6 +277,23 @@ func (s *Server) handleRoute(pattern string, route route) {
 			s.renderError(w, page, err)
 		}
 	})
+}
+
+// checkFields checks that the fields of a page's filter exist, and otherwise keeps their names out of the audit log. A
+// page with its own fields is shown even so, because the tabs carry a rejected search over to it.
+func checkFields(r *request, hasOwnFields bool) error {
+	filter := r.filter.Filter
+	if hasOwnFields {
+		filter = filter.With(outcomeField, "")
+	}
+	err := table.CheckFields(r.Context(), r.querier, filter)
+	if err != nil {
+		readlog.Reject(r.Context(), err)
+	}
+	if hasOwnFields {
+		return nil
+	}
+	return err
 }
 
 // redirectToPortableRange redirects a typed time range to a URL that means the same in every time zone, for sharing. It
