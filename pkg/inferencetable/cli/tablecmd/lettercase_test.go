@@ -22,12 +22,10 @@ func TestAddressesIgnoreCaseExceptForTeamsAndSessions(t *testing.T) {
 			{"x":2} {"y":1} email=Ann@Example.com owner=Bob@Example.com sessionid=Eve@Example.com
 			{"x":3} {"y":1} email=ANN@EXAMPLE.COM owner=BOB@EXAMPLE.COM sessionid=EVE@EXAMPLE.COM
 			{"x":4} {"y":1} email=ann@example.org owner=bob@example.org sessionid=eve@example.org`)
-		places := []string{source.URL}
 		if isFlushed {
 			source.MustFlush()
-			places = append(places, source.Dir)
 		}
-		for _, from := range places {
+		for _, from := range []string{source.URL, source.Dir} {
 			for condition, want := range map[string]int{
 				"email=aNN@example.com": 3, "email!=aNN@example.com": 1,
 				"owner=bob@example.com": 1, "owner!=bob@example.com": 3,

@@ -67,7 +67,9 @@ func OpenReadOnly(dir string, bucket objstore.Storage) (*Reader, error) {
 
 	executor := query.NewExecutor(r.source())
 	executor.Scores = r.scores.source()
-	executor.TeamBy = r.findTeamBy()
+	if executor.TeamBy = saved.get().TeamBy; executor.TeamBy == "" {
+		executor.TeamBy = r.findTeamBy()
+	}
 	r.Querier = executor
 	r.models = &modelRegistry{state: saved}
 	r.removals = newRemovalLog(&journal{Journal: options.Bucket.Journal()})
@@ -86,8 +88,8 @@ func (r *Reader) findHead(dir string) error {
 	return err
 }
 
-// findTeamBy returns the team attribute of the newest file, which is the only record of --team-by that a reader has. It
-// ignores errors, because the first query reports them.
+// findTeamBy returns the team attribute of the newest file. That is the only record of --team-by in a bucket, and in a
+// directory of an earlier release. It ignores errors, because the first query reports them.
 func (r *Reader) findTeamBy() (teamBy string) {
 	ctx := context.Background() // A bucket sets its own deadline.
 	months, _ := r.files.months(ctx)

@@ -50,6 +50,8 @@ type state struct {
 	DaysWithoutBodies []string `json:"days_without_bodies,omitempty"`
 	// ErasedAttributes lists, sorted, the names of the metadata attributes by which exchanges were erased.
 	ErasedAttributes []string `json:"erased_attributes,omitempty"`
+	// TeamBy is the last [Options.TeamBy], for the readers of the directory.
+	TeamBy string `json:"team_by,omitempty"`
 }
 
 // stateFile keeps the state in memory and on disk. It is safe for concurrent use.
