@@ -48,7 +48,7 @@ var downloadFormats = []downloadFormat{
 	{"chats", "chats", ".jsonl", "Chats",
 		"Conversations for training, without failed or unfinished answers. A text search selects conversations: " +
 			"their other turns are added if they meet the other conditions, and their answers have the weight 1 too"},
-	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
+	{"rows", "rows", ".parquet", "Rows", "The features, outputs and attributes of one predictive model"},
 }
 
 // handleListDownload exports the listed requests as a file. It writes a temporary file first, so that a failure yields
