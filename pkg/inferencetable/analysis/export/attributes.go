@@ -19,7 +19,9 @@ import (
 const maxAttributes = 1000
 
 // unexportedAttributes identify a person or a conversation, or are already in the names of the features.
-var unexportedAttributes = []string{cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.FeatureNames}
+var unexportedAttributes = []string{
+	cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.ParentThreadID, cloudevent.FeatureNames,
+}
 
 // attribute is the value of a metadata attribute, which applies to all rows of a batch.
 type attribute struct {
