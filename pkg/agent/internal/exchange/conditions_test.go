@@ -184,3 +184,24 @@ func TestShedMatchesAreCountedAndWeighted(t *testing.T) {
 		}
 	})
 }
+
+// A shed exchange has no request event, but it is a loss only if it matches, and its request can decide that.
+func TestShedMatchesOfTheRequestAreCounted(t *testing.T) {
+	for _, more := range []string{"", ", usageEvents: true"} {
+		for condition, wantLost := range map[string]int{"tier = 'gold'": 4, "NOT EXISTS tier": 0} {
+			synctest.Test(t, func(t *testing.T) {
+				pod := newIdlePod(t, 1<<30, "{fields: {tier: tier}, sampling: {percent: 0.0001, always: ["+condition+"]}"+more+"}")
+				pod.start()
+				pod.spoolBacklog = 1
+				for id := range 4 {
+					pod.play(id, chatCall(1, 1))
+					time.Sleep(promptInterval)
+				}
+				pod.stop()
+				if used := pod.limiter.Used(); pod.lost != wantLost || used != 0 {
+					t.Errorf("%s%s: got %d losses and %d reserved bytes, want %d and 0", condition, more, pod.lost, used, wantLost)
+				}
+			})
+		}
+	}
+}

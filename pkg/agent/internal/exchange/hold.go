@@ -14,10 +14,10 @@ import (
 )
 
 // holdsRequest reports whether a request is kept in memory until its exchange ends: an unsampled one, so that its
-// body can be logged if the exchange fails or matches a condition, and a skipped one for the usage event.
+// body can be logged if the exchange fails or matches a condition, and a skipped one if it must still be read.
 func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	if c.requestSkipReason(info) != "" {
-		return c.UsageEvents
+		return c.UsageEvents || c.judgesRequest(info)
 	}
 	return !info.Sampled && c.Mode != agentconfig.ModeRequest
 }
@@ -37,7 +37,7 @@ func (x *exchange) reserveForRequest() *memory.Reservation {
 	return x.recorder.limiter.Reserve(0)
 }
 
-// readHeldRequest decodes the held request of a candidate, if it may have an event. job is that of the response.
+// readHeldRequest decodes the held request of a candidate for the conditions. job is that of the response.
 func (r *Recorder) readHeldRequest(job *eventJob) {
 	request := job.heldRequest
 	if request == nil || !job.info.IsCandidate {
@@ -46,7 +46,7 @@ func (r *Recorder) readHeldRequest(job *eventJob) {
 	if request.early != nil {
 		request.skipReason = cmp.Or(request.skipReason, r.settle(request))
 	}
-	if request.skipReason == "" {
+	if request.skipReason == "" || (job.info.IsShed && request.skipReason == event.FilteredSampling) {
 		request.reservation.Commit()
 		r.prepareBody(request)
 		request.builder.ReadHeldRequest(request.info, request.body)

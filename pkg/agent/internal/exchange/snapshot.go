@@ -86,7 +86,13 @@ func (c *configSnapshot) excludesByMode(job *eventJob) bool {
 
 // readsRequest reports whether any event may need the request's body, or attributes from it.
 func (c *configSnapshot) readsRequest(info *event.Exchange) bool {
-	return c.UsageEvents || c.requestSkipReason(info) == ""
+	return c.UsageEvents || c.requestSkipReason(info) == "" || c.judgesRequest(info)
+}
+
+// judgesRequest reports whether the conditions need the request of an exchange. They do even if it is shed, because
+// only a match then counts as lost.
+func (c *configSnapshot) judgesRequest(info *event.Exchange) bool {
+	return info.IsCandidate && c.Mode != agentconfig.ModeResponse
 }
 
 // readsResponse is readsRequest for the response.
