@@ -36,12 +36,18 @@ func (x *Exchange) IsKept() bool {
 	return x.isKept
 }
 
+// heldRequest is a request that was decoded before its event is known to be needed.
+type heldRequest struct {
+	content content
+	body    *Body
+}
+
 // ReadHeldRequest decodes the request of a candidate before its response, because a condition can name the attributes
 // that come from it. body must stay unchanged until Request or ReadForUsage has been called for it, or it is dropped.
 func (b *Builder) ReadHeldRequest(exchange *Exchange, body *Body) {
 	const isSent = false
 	c := b.readRequest(exchange, body, isSent)
-	exchange.heldRequest, exchange.mcpAttributes = &c, mcpAttributes(&c.decoded)
+	exchange.heldRequest, exchange.mcpAttributes = &heldRequest{content: c, body: body}, mcpAttributes(&c.decoded)
 }
 
 // needsConditions reports whether the conditions can change the events of an exchange. They do so even for a sampled
@@ -59,7 +65,11 @@ func (b *Builder) matchesCondition(exchange *Exchange, response *Response, c con
 	x.Sampled, x.SamplesBodies = false, true
 	x.redactedRequest.isMasked = maps.Clone(x.redactedRequest.isMasked)
 	uncounted.countRule = nil
-	if x.heldRequest != nil && b.pseudonymizer != nil {
+	switch {
+	case x.heldRequest == nil:
+	case isFailure && b.redactor.HasRules():
+		uncounted.redactHeldRequest(&x)
+	case b.pseudonymizer != nil:
 		uncounted.recordHeldIDs(&x)
 	}
 
@@ -75,9 +85,17 @@ func (b *Builder) matchesCondition(exchange *Exchange, response *Response, c con
 	return slices.ContainsFunc(b.conditions, func(condition *cesql.Expression) bool { return condition.Matches(visible) })
 }
 
+// redactHeldRequest notes whether redaction changes a held request, because a failure may then lose its attributes.
+func (b *Builder) redactHeldRequest(x *Exchange) {
+	sampled, c := *x, x.heldRequest.content
+	sampled.Sampled = true
+	e := b.build(&sampled, cloudevent.KindRequest, x.ReceivedAt, &c, appendRequestLine(nil, x))
+	b.redact(e, &x.redactedRequest, reserveBeside(e, x.heldRequest.body), nil)
+}
+
 // recordHeldIDs notes the IDs of a held request as its event will, because a field of the response can repeat them.
 func (b *Builder) recordHeldIDs(x *Exchange) {
-	c := *x.heldRequest
+	c := x.heldRequest.content
 	if c.claims == (payload.Claims{}) {
 		c.claims = c.decoder.RequestClaims(payload.Body{ContentType: c.contentType, Data: c.data})
 	}

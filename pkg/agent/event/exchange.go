@@ -102,7 +102,7 @@ type Exchange struct {
 	// isKept is set for a match that was not sampled.
 	bypassesSampling, isKept bool
 	// heldRequest is the result of Builder.ReadHeldRequest, until the request is processed.
-	heldRequest *content
+	heldRequest *heldRequest
 	// usage is nil until a body has been read for the usage event.
 	usage *usageAttributes
 }

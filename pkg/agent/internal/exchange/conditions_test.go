@@ -19,6 +19,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/cesql"
 )
 
@@ -203,5 +204,42 @@ func TestShedMatchesOfTheRequestAreCounted(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A failure loses the attributes from its body if redaction has changed its request, or has not seen it. A cancelled
+// answer is the only failure that needs a condition, which must see what its event would have.
+func TestConditionsSeeACancelledAnswerAsItsEventHasIt(t *testing.T) {
+	for _, test := range []struct {
+		redact, tier string
+		isMatch      bool
+	}{
+		{"{}", "gold", true},
+		{"{fields: [secret]}", "gold", true},
+		{"{fields: [tier]}", "gold", false},
+		{"{values: [email]}", "gold", true},
+		{"{values: [email]}", "ann@example.com", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			common := "sources: {verdict: {responseField: label}}, redact: " + test.redact
+			everything := newIdlePod(t, 1<<30, "{"+common+"}")
+			pod := newIdlePod(t, 1<<30, "{"+common+", sampling: {percent: 0.0001, always: [verdict = 'unsafe']}}")
+			c := chatCall(1, 1)
+			c.request = strings.Replace(c.request, "gold", test.tier, 1)
+			c.path, c.response, c.breaksOff, c.isCancelled = predictPath, `{"label":"unsafe","predictions":[1,`, true, true
+			for _, p := range []*newPod{everything, pod} {
+				p.start()
+				p.play(1, c)
+				p.stop()
+			}
+
+			full := everything.events["1 failure"]
+			if full["cancelled"] != cloudevent.DuringOutput || (full["verdict"] == "unsafe") != test.isMatch {
+				t.Fatalf("%v: got %v without sampling", test, full)
+			}
+			if isKept := pod.events["1 failure"] != nil; isKept != test.isMatch || pod.limiter.Used() != 0 {
+				t.Errorf("%v: got %v and %d reserved bytes", test, pod.events, pod.limiter.Used())
+			}
+		})
 	}
 }

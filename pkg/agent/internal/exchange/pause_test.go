@@ -116,6 +116,8 @@ type call struct {
 	path, request, response, contentType, tenant string
 	status                                       int
 	isCompressed, breaksOff                      bool
+	// isCancelled makes the client leave at the end of a response that breaks off.
+	isCancelled bool
 }
 
 // promptInterval is a time between calls at which their events are still built at once.
@@ -137,6 +139,8 @@ func (p *newPod) play(id int, c call) {
 	header.Set("X-Tenant", c.tenant)
 	request := httptest.NewRequest(http.MethodPost, c.path, encode(c.request, header))
 	request.Header = header
+	ctx, cancel := context.WithCancel(request.Context())
+	defer cancel()
 	response, _ := p.Transport(roundTripperFunc(func(r *http.Request) (*http.Response, error) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		header := http.Header{"Content-Type": {c.contentType}}
@@ -145,7 +149,12 @@ func (p *newPod) play(id int, c call) {
 			body = io.MultiReader(body, iotest.ErrReader(errors.New("reset")))
 		}
 		return &http.Response{StatusCode: c.status, Header: header, ContentLength: -1, Body: io.NopCloser(body)}, nil
-	})).RoundTrip(request)
+	})).RoundTrip(request.WithContext(ctx))
+	if c.isCancelled {
+		_, _ = io.CopyN(io.Discard, response.Body, int64(len(c.response)))
+		cancel()
+		synctest.Wait()
+	}
 	_, _ = io.Copy(io.Discard, response.Body)
 	response.Body.Close()
 	synctest.Wait()
