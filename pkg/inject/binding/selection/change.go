@@ -71,6 +71,8 @@ func compare(before, after resolved) Change {
 	}
 	change.addIfDifferent("spool", before.unrestricted.Logger.Spool, after.unrestricted.Logger.Spool)
 	change.addIfDifferent("resources", before.unrestricted.Logger.Resources, after.unrestricted.Logger.Resources)
+	change.addSinkOptions("sink", before.sink, after.sink)
+	change.addSinkOptions("delivery.deadLetterSink", before.deadLetterSink, after.deadLetterSink)
 
 	if !before.deadLetterSink.Is(after.deadLetterSink) {
 		if before.deadLetterSink != (Sink{}) {
@@ -104,6 +106,14 @@ func otherSettings(s agentconfig.Settings) agentconfig.Settings {
 func (c *Change) addIfDifferent(name string, before, after any) {
 	if !equality.Semantic.DeepEqual(before, after) {
 		c.Changes = append(c.Changes, name)
+	}
+}
+
+// addSinkOptions names what differs about a sink that stays.
+func (c *Change) addSinkOptions(path string, before, after Sink) {
+	if before.Is(after) {
+		c.addIfDifferent(path+".audience", before.audience, after.audience)
+		c.addIfDifferent(path+".ref.address", before.addressName, after.addressName)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/network"
+	"knative.dev/pkg/ptr"
 )
 
 // Sink says where the logger of a Knative Service sends its events.
@@ -22,14 +23,19 @@ type Sink struct {
 	description string
 	// name is all that the logger says about the sink. address is its URL, or empty if that is not known.
 	name, address string
+	// audience and addressName, from the fields audience and ref.address, change only how the sink is reached.
+	audience, addressName string
 }
 
 // NewSink returns the sink of a Knative Service in a namespace. resolved is the sink's address, or nil.
 func NewSink(destination *duckv1.Destination, namespace string, resolved *duckv1.Addressable) (sink Sink) {
 	ref, uri := destination.Ref, destination.URI
+	sink.audience = ptr.StringValue(destination.Audience)
 	if ref == nil {
-		return Sink{description: uri.URL().Scheme + "://" + uri.URL().Host, name: uri.String(), address: uri.String()}
+		sink.description, sink.name, sink.address = uri.URL().Scheme+"://"+uri.URL().Host, uri.String(), uri.String()
+		return sink
 	}
+	sink.addressName = ptr.StringValue(ref.Address)
 	sink.description = ref.Kind + " " + path.Join(ref.Namespace, ref.Name)
 	if ref.Namespace == namespace {
 		sink.description = ref.Kind + " " + ref.Name
