@@ -172,6 +172,7 @@ linters:
             - k8s.io/client-go/tools/clientcmd$
             - k8s.io/client-go/tools/portforward$
             - k8s.io/client-go/transport/spdy$
+            - k8s.io/kube-openapi/pkg/validation/
           deny:
             - {pkg: k8s.io/, desc: the CLI reads a cluster through package kube}
             - {pkg: knative.dev/, desc: the CLI decodes Knative's objects into its own structs of duck types}

@@ -74,6 +74,7 @@ require (
 	k8s.io/apiextensions-apiserver v0.35.7
 	k8s.io/apimachinery v0.35.7
 	k8s.io/client-go v0.35.7
+	k8s.io/kube-openapi v0.0.0-20250910181357-589584f1c912
 	// The modules of Knative are those of 1.23, the release that we test with. Later releases of Serving
 	// require commits of knative.dev/pkg that we cannot download, and a replace directive would break go install.
 	knative.dev/eventing v0.50.1
@@ -183,7 +184,6 @@ require (
 	k8s.io/code-generator v0.35.7 // indirect
 	k8s.io/gengo/v2 v2.0.0-20250922181213-ec3ebc5fd46b // indirect
 	k8s.io/klog/v2 v2.130.1 // indirect
-	k8s.io/kube-openapi v0.0.0-20250910181357-589584f1c912 // indirect
 	k8s.io/utils v0.0.0-20251002143259-bc988d571ff4 // indirect
 	knative.dev/caching v0.0.0-20260727161800-0edbf88bc267 // indirect
 	sigs.k8s.io/controller-tools v0.20.0 // indirect

@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+	"k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apimachinery/pkg/util/yaml"
 	"knative.dev/pkg/apis"
@@ -150,7 +150,7 @@ func decodeBinding(object *unstructured.Unstructured, namespace string) (b FileB
 		err = decodeStrict(object, typed)
 		typed.Namespace = cmp.Or(typed.Namespace, namespace)
 		b = FileBinding{Binding: selection.FromLoggerBinding(typed), object: typed}
-		subject := typed.Spec.Subject
+		subject := typed.Spec.Subject // The CRD has these rules in CEL.
 		if subject.APIVersion != "serving.knative.dev/v1" || subject.Kind != "Service" {
 			errs = append(errs, field.Required(subjectPath, "set apiVersion to serving.knative.dev/v1 and kind to Service"))
 		}
@@ -165,28 +165,16 @@ func decodeBinding(object *unstructured.Unstructured, namespace string) (b FileB
 		return b, err
 	case b.Name == "" || b.Spec.Logger == nil:
 		return b, errors.New("must have metadata.name and spec.logger")
-	case len(validation.IsDNS1123Subdomain(b.Name)) > 0:
-		return b, errors.New("metadata.name must have only lowercase letters, digits, - and dots, as in a host name")
-	case b.Spec.Logger.MaxPayloadBytes != nil && *b.Spec.Logger.MaxPayloadBytes < 1:
-		return b, errors.New("spec.logger.maxPayloadBytes must be at least 1")
 	}
-	for _, enum := range enums {
-		value, isSet, _ := unstructured.NestedString(object.Object, strings.Split(enum[0], ".")...)
-		if isSet && !slices.Contains(enum[1:], value) {
-			return b, fmt.Errorf("%s must be %s", enum[0], strings.Join(enum[1:], " or "))
-		}
+	errs = append(errs, validation.ValidateObjectMetaAccessor(
+		b, !b.IsClusterScoped(), validation.NameIsDNSSubdomain, field.NewPath("metadata"))...)
+	if len(errs) > 0 {
+		return b, errs.ToAggregate()
 	}
-	return b, errs.ToAggregate()
+	return b, validateSchema(object)
 }
 
 var subjectPath = field.NewPath("spec", "subject")
-
-// enums has the fields whose values only the CRDs' schemas check, each followed by those values.
-var enums = [][]string{
-	{"spec.effect", "Log", "Amend"},
-	{"spec.rollout", "OnNextChange", "Now", "Always"},
-	{"spec.logger.payload", "All", "None"},
-}
 
 // decodeStrict returns an error that names each unknown field, or the first field of another type.
 func decodeStrict(object *unstructured.Unstructured, into any) error {
