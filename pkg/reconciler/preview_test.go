@@ -357,15 +357,45 @@ func (r clusterReader) store(object runtime.Object) []any {
 	return r.c.listers[reflect.TypeOf(object)].List()
 }
 
+// Services share the result of a comparison, but not if their values make a difference.
+func TestWarningsOfAttributesDependOnEachService(t *testing.T) {
+	c := newFakeCluster(t)
+	c.put(NewNamespace(testNamespace))
+	c.put(NewLoggerBinding(bindingName, "spec: {logger: {metadataAnnotations: [example.com/*]}}"))
+	c.put(NewClusterBinding("privacy", amends, "spec: {logger: {metadataAnnotations: [cost]}}"))
+	withValues := func(value string) map[string]string {
+		return map[string]string{"example.com/a": value, "example.com/b": value, "example.com/c": value, "example.com/d": value}
+	}
+	for name, annotations := range map[string]map[string]string{
+		"one": {"cost": "1"}, "two": {"cost": "2", "other": "3"}, "empty": {"cost": ""}, "none": nil,
+		"short": withValues("a"), "long": withValues(strings.Repeat("a", 1000)),
+	} {
+		c.services[name] = &servingv1.Service{
+			ObjectMeta: metav1.ObjectMeta{Namespace: testNamespace, Name: name, Annotations: annotations},
+		}
+	}
+	edited := NewClusterBinding("privacy", amends,
+		"spec: {logger: {metadata: [{attribute: note, value: "+strings.Repeat("a", 200)+"}]}}")
+	c.assertEqual("warnings", strings.Split(c.newReviewer().Review(c.ctx, edited).Error(), "\n"), []string{
+		"this change ends the attribute cost for 2 services: models/one; models/two: spec",
+		"this change ends the attribute d for 1 service: models/long: spec",
+	})
+}
+
 // BenchmarkReview edits the rules or the attributes of an amendment of all services.
-// Each namespace has a binding that logs its ten services, and each
-// service has its own values for the attributes.
+// Each namespace has a binding that logs its ten services, and each service has its own values for the attributes.
 func BenchmarkReview(b *testing.B) {
 	const count = 10000
-	for name, edit := range map[string]string{
-		"rules": "spec: {logger: {redact: {fields: [bonus]}}}", "attributes": "spec: {logger: {metadataAnnotations: null}}",
+	const dropAttribute = "spec: {logger: {metadataAnnotations: null}}"
+	for _, test := range []struct {
+		name, edit string
+		matched    int
+	}{
+		{"rules", "spec: {logger: {redact: {fields: [bonus]}}}", 1},
+		{"4 attributes", dropAttribute, 1},
+		{"32 attributes", dropAttribute, 29},
 	} {
-		b.Run(name, func(b *testing.B) {
+		b.Run(test.name, func(b *testing.B) {
 			c := newFakeCluster(new(testing.T))
 			stored := []string{amends, withRedact, "spec: {logger: {metadataAnnotations: [cost]}}"}
 			c.put(NewClusterBinding("privacy", stored...))
@@ -379,10 +409,13 @@ func BenchmarkReview(b *testing.B) {
 				name := fmt.Sprint("model-", i)
 				c.services[name] = &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
 					Namespace: namespace, Name: name,
-					Annotations: map[string]string{"team": namespace, "owner": name, "cost": name, "example.com/version": name},
+					Annotations: map[string]string{"team": namespace, "owner": name, "cost": name},
 				}}
+				for j := range test.matched {
+					c.services[name].Annotations[fmt.Sprint("example.com/part", j)] = fmt.Sprint("the part ", j, " of ", name)
+				}
 			}
-			reviewer, edited := c.newReviewer(), NewClusterBinding("privacy", append(stored, edit)...)
+			reviewer, edited := c.newReviewer(), NewClusterBinding("privacy", append(stored, test.edit)...)
 			for b.Loop() {
 				if got := reviewer.Review(c.ctx, edited).Error(); !strings.Contains(got, fmt.Sprintf("and %d more", count-8)) {
 					b.Fatal(got)

@@ -118,6 +118,7 @@ func (r TakeoverReviewer) findLosses(ctx context.Context, proposed selection.Bin
 
 	cfg := config.FromContextOrDefaults(ctx)
 	comparison := selection.NewComparison(cfg, proposed)
+	comparison.Estimates = true
 	resolvers := make(map[string]binding.NamespaceResolver)
 	losses := make(map[loss][]string)
 	hasComponents := false

@@ -22,6 +22,10 @@ import (
 // Comparison finds what storing some bindings would change. It compares each distinct set of bindings once, and then
 // only the attributes of each service.
 type Comparison struct {
+	// Estimates makes it take every short value of an annotation or label for valid, so that services with the same
+	// keys share one result. That suits a warning with a deadline, but Change.Changes can then miss "metadata".
+	Estimates bool
+
 	config *config.Config
 	// proposed has the bindings by their namespace, which is empty for a ClusterLoggerBinding.
 	proposed map[string][]Binding
@@ -36,6 +40,8 @@ type compared struct {
 	change        Change
 	// readsModel is false if the annotations and labels of a service give both sides the same attributes.
 	readsModel bool
+	// estimates has the Change for each result of outline.
+	estimates map[string]Change
 }
 
 // NewComparison returns the Comparison for bindings that are new, or that replace those with their names.
@@ -110,7 +116,7 @@ func (c *Comparison) compareOnce(
 	}
 	result := c.compared[string(key)]
 	if result == nil {
-		result = &compared{before: resolve(before), after: resolve(after)}
+		result = &compared{before: resolve(before), after: resolve(after), estimates: map[string]Change{}}
 		result.change = compare(result.before, result.after)
 		result.readsModel = !reflect.DeepEqual(result.before.attributeInputs(), result.after.attributeInputs())
 		c.compared[string(key)] = result
@@ -163,9 +169,27 @@ func (c *Comparison) addAttributes(result *compared, source metadata.Object, lac
 	if result.before.settings == nil || result.after.settings == nil {
 		return result.change
 	}
+	if !c.Estimates || !result.readsModel {
+		return c.resolveAttributes(result, source, lacksValues)
+	}
+	filled, isShort := outline(source, slices.Concat(result.before.listedKeys(), result.after.listedKeys()))
+	if !isShort {
+		return c.resolveAttributes(result, source, lacksValues)
+	}
+	key := fmt.Sprint(filled, lacksValues)
+	if _, isKnown := result.estimates[key]; !isKnown {
+		result.estimates[key] = c.resolveAttributes(result, filled, lacksValues)
+	}
+	return result.estimates[key]
+}
+
+func (c *Comparison) resolveAttributes(result *compared, source metadata.Object, lacksValues bool) Change {
 	// Rules for redaction are costly to resolve, and decide no attribute.
 	unrestricted := config.Config{Agent: c.config.Agent, Logger: new(*c.config.Logger)}
 	unrestricted.Logger.Redact = agentconfig.Redact{}
+	if c.Estimates {
+		unrestricted.Logger.DeniedValues = nil // They could match the filler of an outline.
+	}
 	attributes := func(r resolved) map[string]any {
 		settings := r.settings
 		if result.readsModel {
