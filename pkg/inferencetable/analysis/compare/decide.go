@@ -69,7 +69,7 @@ func decide(t timeline, pairs int) decision {
 	isProven := d.verdict == NoDifference || d.verdict == Better
 	isPromoted := len(sincePromotion(s, labels)) > 0
 	setbacks := findSetbacks(s, labels, t.end, pairs)
-	d.silence = findSilence(t.steps, share)
+	d.silence = findSilence(slices.Concat(t.steps, t.young), share)
 	if isProven && d.silence == nil && !slices.ContainsFunc(setbacks, setback.hasWorseRates) {
 		if b := judgeLatest(s, labels, shared[baselineSide], t.end, pairs); b.hasWorseRates() {
 			setbacks = append(setbacks, b)

@@ -192,6 +192,7 @@ func TestRollouts(t *testing.T) {
 			200 * ms, []stage{split(600, 0.5, ok), {100, 0.5, ok, fails(1)}, split(600, 0.5, ok)}, "1", "in: failure rate", "s",
 		},
 		"slow answers, just promoted": {33 * ms, []stage{split(3000, 0.5, llm), alone(240, llm)}, "0", "", "s"},
+		"slow answers, just died":     {33 * ms, []stage{split(3000, 0.5, llm), old(450, llm)}, "2", "silent", ""},
 		"promoted, fails, rolled back": {
 			200 * ms, []stage{split(4000, 0.5, fails(0.03)), alone(25, fails(1)), old(200, fails(0.03))},
 			"2", "worse when alone: ", "sCb",

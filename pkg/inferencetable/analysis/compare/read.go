@@ -57,6 +57,14 @@ func (c *Comparison) readTimeline(ctx context.Context, querier table.Querier, m 
 		}
 		t.steps = append(t.steps, part...)
 	}
+	if len(t.steps) == 0 {
+		return t, nil
+	}
+	filter.Since, filter.Until = settled.In(c.Report.Zone()), t.end.Truncate(time.Microsecond).In(c.Report.Zone())
+	var err error
+	if t.young, err = c.readSteps(ctx, querier, m, filter); err != nil {
+		return timeline{}, fmt.Errorf("count the latest requests: %w", err)
+	}
 	return t, nil
 }
 

@@ -19,9 +19,9 @@ const minOutageDrop = 0.2
 
 // timeline is all that [decide] knows about a pair.
 type timeline struct {
-	// steps ends at settled. The later requests are too young to have a response.
-	steps   steps
-	settled time.Time
+	// steps ends at settled. young has the later requests, which may lack a response, but show who gets traffic.
+	steps, young steps
+	settled      time.Time
 	// end is the time of the comparison, or the end of the query if that is earlier.
 	end time.Time
 }
