@@ -121,7 +121,9 @@ func compareSplit(s steps, labels []Served, pairs int) (d decision, shared sampl
 			return s.logged() - s.sides[baselineSide].totals.LoggedFailures - s.sides[candidateSide].totals.LoggedFailures
 		}) == 0
 	})
-	d.intervals, d.hasOutage, shared = len(intervals), len(intervals) < len(mixed), standardize(intervals)
+	d.intervals, d.hasOutage = len(intervals), len(intervals) < len(mixed)
+	intervals = widenForSampling(intervals)
+	shared = standardize(intervals)
 
 	shown := s
 	if len(mixed) > 0 {
@@ -137,7 +139,7 @@ func compareSplit(s steps, labels []Served, pairs int) (d decision, shared sampl
 		judged := standardize(calm)
 		verdict, measures := evaluate(shown.sums(), judged, judged.rigor(pairs))
 		if verdict != Better && comparePrecedence(verdict, d.verdict) < 0 {
-			d.verdict, d.measures, d.intervals, d.hasOutage, shared = verdict, measures, len(calm), true, judged
+			d.verdict, d.measures, d.hasOutage, shared = verdict, measures, true, judged
 		}
 	}
 	if d.verdict != Worse && d.intervals < minSharedIntervals {

@@ -183,7 +183,7 @@ func TestRollouts(t *testing.T) {
 			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(1)), split(600, 0.5, ok)}, "0", "no difference", "s",
 		},
 		"fails more, and both share a partial outage": {
-			200 * ms, []stage{usual, split(900, 0.5, fails(0.8)), usual}, "1", "in: failure rate", "s",
+			200 * ms, []stage{{1200, 0.5, ok, fails(0.05)}, split(900, 0.5, fails(0.8))}, "1", "in: failure rate", "s",
 		},
 		"equal, and both share a partial outage": {
 			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(0.8)), split(600, 0.5, ok)}, "0", "no difference", "s",
@@ -286,6 +286,26 @@ func TestOutageWithoutResponsesHidesNothing(t *testing.T) {
 			steady("a-1", 300, 600, 900, lose), steady("a-2", 300, 600, 900, lose))
 		if status, pair := gate(t, rowQuerier{rows: rows}, table.EngineEmbedded); status != want {
 			t.Errorf("got status %s and %q, want %s", status, pair.Summary, want)
+		}
+	}
+}
+
+func TestUnequalSamplingChangesNoVerdict(t *testing.T) {
+	const rate = 20
+	for seed := range uint64(6) {
+		for want, failureRate := range map[string]float64{"0": 0.1, "1": 0.2} {
+			random := rand.New(rand.NewPCG(seed, 1))
+			rows := play(random, 10*time.Millisecond, stage{8000, 0.8, behavior{failureRate: 0.1}, behavior{failureRate: failureRate}})
+			rows = slices.DeleteFunc(rows, func(x *table.Exchange) bool {
+				if x.Revision == "a-1" || *x.Failed {
+					return false
+				}
+				x.SampledRate = new(int64(rate))
+				return random.IntN(rate) > 0
+			})
+			if status, pair := gate(t, historyQuerier{rows: rows}, table.EngineEmbedded); status != want {
+				t.Errorf("seed %d: got status %s and %q, want %s", seed, status, pair.Summary, want)
+			}
 		}
 	}
 }

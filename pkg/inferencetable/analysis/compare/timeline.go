@@ -122,6 +122,42 @@ func (s steps) mixedIntervals() (intervals []steps) {
 	return intervals
 }
 
+// widenForSampling merges intervals if one side is sampled more than the other, until each has [intervalRequests] of
+// that side's logged successes. Sampling spares the failures, so an interval that by chance has few of its successes
+// would overstate its failure rate. Under equal sampling, that affects both sides alike.
+func widenForSampling(intervals []steps) (wide []steps) {
+	const minRatio = 1.5
+
+	var successes [2]count
+	for _, step := range slices.Concat(intervals...) {
+		for side := range successes {
+			successes[side] = successes[side].plus(step.sides[side].succeeded)
+		}
+	}
+	for side := range successes {
+		own, other := successes[side], successes[1-side]
+		if own.unitWeight(other) < minRatio*other.unitWeight(own) {
+			continue
+		}
+		var outages []steps
+		missing := 0
+		for _, interval := range intervals {
+			// An outage stays apart, because the shares may have changed within a merged interval.
+			if opposite := interval.sum(1 - side); 2*opposite.succeeded.weight < opposite.requests() {
+				outages = append(outages, interval)
+				continue
+			}
+			if missing <= 0 {
+				wide, missing = append(wide, nil), intervalRequests
+			}
+			wide[len(wide)-1] = append(wide[len(wide)-1], interval...)
+			missing -= interval.count(func(s *step) int { return int(s.sides[side].succeeded.size()) })
+		}
+		return append(wide, outages...)
+	}
+	return intervals
+}
+
 // withoutOutages returns the intervals in which about as many requests succeeded as usual. It adds up both sides, so
 // that the choice favors neither.
 func withoutOutages(intervals []steps) []steps {
