@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -209,6 +211,38 @@ func TestEraseCanBeRepeatedAfterTheLastRowWithAnAttribute(t *testing.T) {
 	// A misspelled name does not become known by being repeated.
 	for range 2 {
 		clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk --where taem=risk"), 2, "unknown column or attribute")
+	}
+}
+
+func TestEraseByAnUnknownAttributeIsNotRecordedAsComplete(t *testing.T) {
+	t.Parallel()
+	var journal objstore.Journal
+	source := clitest.NewTableWith(t, func(options *db.Options) { journal = options.Bucket.Journal() })
+	source.AddChat(1, "What arrived?", "A parcel.")
+
+	erase := "erase --yes --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, erase+" taem=risk"), 2, "unknown column or attribute")
+	clitest.CheckResult(t, cli.Run(t, erase+" team=other"), 0, "Erased 0 ")
+	clitest.CheckResult(t, cli.Run(t, erase+" team=risk"), 0, "Erased 1 ")
+	clitest.CheckResult(t, cli.Run(t, erase+" team=risk"), 0, "Erased 0 ")
+
+	objects, err := journal.List(t.Context(), "removals/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []bool
+	for _, object := range objects {
+		var entries []struct{ Outcome struct{ Complete bool } }
+		content, err := journal.Get(t.Context(), object.Name)
+		if err := errors.Join(err, json.Unmarshal(content, &entries)); err != nil {
+			t.Fatal(err)
+		}
+		for _, entry := range entries {
+			got = append(got, entry.Outcome.Complete)
+		}
+	}
+	if want := []bool{false, true, true, true}; !slices.Equal(got, want) {
+		t.Errorf("got complete = %v, want %v", got, want)
 	}
 }
 

@@ -6,9 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"context"
+
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
 // maxErasedAttributes bounds how many attribute names from the filters of past erasures are kept in state.json.
@@ -34,6 +37,15 @@ func (db *DB) knowsAttributes(filter table.Filter) bool {
 	known := db.exchanges.state.get().ErasedAttributes
 	names := attributeNames(filter)
 	return len(names) > 0 && len(sortedUnion(known, names)) == len(known)
+}
+
+// mayBeMisspelled reports whether an erasure has matched nothing by an attribute that the table does not know. One of
+// several servers cannot tell, because another may have had, and erased, the only rows with that attribute.
+func (db *DB) mayBeMisspelled(ctx context.Context, request erasure.Request, result erasure.Result) bool {
+	if result.Exchanges > 0 || result.KnowsAttributes || request.SkipsCascade || db.options.Servers > 1 {
+		return false
+	}
+	return table.CheckFields(ctx, db, request.Filter) != nil
 }
 
 func attributeNames(filter table.Filter) []string {
