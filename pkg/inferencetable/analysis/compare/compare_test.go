@@ -429,6 +429,19 @@ func TestGateNeedsBothSides(t *testing.T) {
 	}
 }
 
+func TestSummaryOfAStoppedCanaryBeginsWithTheStop(t *testing.T) {
+	rows := slices.Concat(steady("shop-1", 300, 0, 300), steady("shop-2", 840, 0, 840))
+	period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
+	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "shop-1", "shop-2", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := c.Pairs[0].Summary
+	if !strings.HasPrefix(got, `"shop-2" has stopped after its baseline`) || !strings.Contains(got, "no difference") {
+		t.Errorf("got %q, want the stop and then the verdict", got)
+	}
+}
+
 // countingQuerier counts the passes over a table, each of which can read a distant bucket.
 type countingQuerier struct {
 	rowQuerier

@@ -76,7 +76,8 @@ func (c *Comparison) explain(pair *Pair, d decision) {
 	if d.isQuiet && pair.Verdict != Worse && pair.obstacle == "" {
 		pair.obstacle = fmt.Sprintf("%q has stopped after its baseline, at %s: check that its pods are ready and get traffic",
 			candidate, lastRequest)
-		say("%s.", pair.obstacle)
+		// The reason for the status comes first, because the verdict alone reads like a pass.
+		sentences = slices.Insert(sentences, 0, pair.obstacle+".")
 	}
 	pair.Summary = strings.Join(sentences, " ")
 	if pair.Verdict != Worse && pair.obstacle == "" && c.sessions == 0 {
