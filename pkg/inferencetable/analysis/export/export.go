@@ -16,6 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
+const reasonRedirected = "redirected"
+
 // Exporter exports the exchanges that match a filter. It has one method for each format.
 type Exporter struct {
 	Querier table.Querier
@@ -76,6 +78,18 @@ func (s *Summary) skip(reason string, exchanges int) {
 	s.Skipped[reason] += exchanges
 }
 
+// HasSkippedForFormat reports whether an exchange was skipped for a reason that another format may not have.
+func (s *Summary) HasSkippedForFormat() bool {
+	for reason := range s.Skipped {
+		switch reason {
+		case table.DerivedSummary, table.KeptSummary, reasonRedirected, reasonRepeated:
+		default:
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Summary) notePlaceholders(recordNoun string) {
 	if s.Placeholders > 0 {
 		s.Notes = append(s.Notes, "A placeholder where a value was redacted: "+strutil.Count(s.Placeholders, recordNoun))
@@ -107,7 +121,7 @@ func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary
 				continue
 			}
 			if err == nil && x.IsRedirect() {
-				summary.skip("redirected", 1)
+				summary.skip(reasonRedirected, 1)
 				continue
 			}
 			if !yield(x, err) || err != nil {

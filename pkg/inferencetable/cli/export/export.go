@@ -236,13 +236,16 @@ func (fileSyncer) SyncDir(string) error { return nil }
 
 // explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
 func (o *exportOptions) explainEmpty(source *tableclient.Table, filter table.Filter, summary *export.Summary) error {
-	if len(summary.Skipped) > 0 {
+	if summary.HasSkippedForFormat() {
 		advice := "For an LLM, use --format chats or evals"
 		if o.format != "rows" {
 			advice = "For a predictive model, use --format rows"
 		}
 		return fmt.Errorf("%s was not written: no matching request can be exported with --format %s. %s",
 			o.output, o.format, advice)
+	}
+	if len(summary.Skipped) > 0 {
+		return fmt.Errorf("%s was not written: every matching request was skipped, as listed above", o.output)
 	}
 	return fmt.Errorf("%s was not written: no request matches in %s.%s Check the filters",
 		o.output, source.Name, filter.ExplainEmpty())

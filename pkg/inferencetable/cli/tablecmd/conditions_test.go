@@ -154,6 +154,7 @@ func TestConditionsKeepFlaggedExchangesWithoutBias(t *testing.T) {
 			}
 			if of == "Bodies" {
 				checkKeptRowsAreSkipped(t, period, kept)
+				checkExportOfOnlyKeptRows(t, tt)
 			}
 		})
 	}
@@ -202,6 +203,21 @@ func checkGuardedRows(
 		t.Errorf("got %d requests and %d tokens, want about %d and %.0f", requests, tokens, len(calls), wantTokens)
 	}
 	return kept
+}
+
+// checkExportOfOnlyKeptRows checks that the error does not recommend another format, which would skip the row too.
+func checkExportOfOnlyKeptRows(t *testing.T, tt *clitest.Table) {
+	query := table.Query{Filter: table.Filter{}.With(table.KeptColumn.Name, "true"), Limit: 1}
+	for x, err := range tt.Select(t.Context(), query) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		output := filepath.Join(t.TempDir(), "a.parquet")
+		got := cli.Run(t, "export request_id="+x.RequestID+" -o "+output+" --from "+tt.URL)
+		clitest.CheckResult(t, got, 2, "add the filter 'kept_by_condition!=false'", "every matching request was skipped")
+		return
+	}
+	t.Error("got no kept row")
 }
 
 func checkKeptRowsAreSkipped(t *testing.T, period string, kept map[string]int) {
