@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package cesql_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -44,6 +46,25 @@ func TestParseCondition(t *testing.T) {
 		if (err == nil) != (wantErr == "") || (err != nil && !strings.Contains(err.Error(), wantErr)) {
 			t.Errorf("%s: got %v, want %q", source, err, wantErr)
 		}
+	}
+}
+
+func TestParseConditionPrintsNothing(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	defer func(original *os.File) { os.Stderr = original }(os.Stderr)
+	os.Stderr = file
+
+	for _, source := range []string{"permille > 0.8", "a = 1 && b = 2", "! EXISTS b", "a = 'b.c"} {
+		if _, err := cesql.ParseCondition(source); err == nil {
+			t.Errorf("%s: got no error", source)
+		}
+	}
+	if printed, err := os.ReadFile(file.Name()); err != nil || len(printed) > 0 {
+		t.Errorf("got the output %q and %v, want none", printed, err)
 	}
 }
 

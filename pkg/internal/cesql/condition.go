@@ -20,6 +20,9 @@ const operatorCharacters = "(),*/%+-=<>"
 // ParseCondition is [Parse] for an expression that selects events. It also rejects mistakes that the SDK accepts, and
 // that would silently select nothing or the wrong events.
 func ParseCondition(source string) (*Expression, error) {
+	if err := checkCharacters(source); err != nil {
+		return nil, err
+	}
 	expression, err := Parse(source)
 	if err != nil {
 		return nil, err
@@ -27,17 +30,26 @@ func ParseCondition(source string) (*Expression, error) {
 	return expression, expression.conditionErr
 }
 
-func (e *Expression) checkCondition(source string) error {
-	// The SDK's lexer skips what it does not know, so "! EXISTS a" would mean "EXISTS a".
+// checkCharacters rejects the characters that the SDK's lexer does not know. The lexer skips them, so "! EXISTS a" would
+// mean "EXISTS a". It also prints them to the standard error, so this check must precede the parsing.
+func checkCharacters(source string) error {
 	for _, token := range Tokens(source) {
-		text := source[token[0]:token[1]]
-		isKnown := wordOrStringPattern.MatchString(text) || strings.Contains(operatorCharacters, text)
-		if !isKnown && !strings.HasPrefix(source[token[0]:], "!=") {
+		switch text := source[token[0]:token[1]]; {
+		case wordOrStringPattern.MatchString(text), strings.Contains(operatorCharacters, text):
+		case strings.HasPrefix(source[token[0]:], "!="):
+		case text == "'", text == `"`:
+			return errSyntax
+		case text == "." && decimalPattern.MatchString(source):
+			return errDecimal
+		default:
 			return fixable.Errorf("CloudEvents SQL has no %s", text).
 				WithRemedy("use NOT, AND and OR, and put text in single quotes")
 		}
 	}
+	return nil
+}
 
+func (e *Expression) checkCondition(source string) error {
 	attributes, functions := names(source)
 	for _, name := range functions {
 		if !isFunction(name) {
