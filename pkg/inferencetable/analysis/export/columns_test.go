@@ -152,7 +152,7 @@ func TestNewColumnsFollowTheLabels(t *testing.T) {
 			Scores: []table.Score{{Name: "fair", Value: new(1.0), ID: "a"}},
 			Metadata: map[string]string{
 				"team": "risk", "permille": "007", "userid": "u", "sessionid": "s", "threadid": "t", "featurenames": "x",
-				"parentthreadid": "p",
+				"parentthreadid":              "p",
 				table.RedactedIDKey("userid"): "true", table.UnkeyedMarker("email"): "true",
 			},
 		},
