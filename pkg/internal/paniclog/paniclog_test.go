@@ -53,8 +53,8 @@ func TestStackIsLoggedOnceAMinute(t *testing.T) {
 // expectedPanics lists the files that call a library which panics on invalid input. They return an error or a result
 // that tells the user about that input, and their callers have no log.
 var expectedPanics = map[string]string{
-	"pkg/cli/internal/triggerfilter/cesql.go":         "an invalid CESQL expression",
 	"pkg/cli/internal/triggerfilter/filter.go":        "a CESQL expression on which Eventing panics too",
+	"pkg/internal/cesql/cesql.go":                     "a CESQL expression on which the SDK panics",
 	"pkg/inferencetable/analysis/flatparquet/part.go": "a corrupt Parquet file of the user",
 	"pkg/inferencetable/storage/block/source.go":      "a corrupt Parquet file of the table",
 }
