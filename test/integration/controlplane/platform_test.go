@@ -56,8 +56,11 @@ spec:
 		return tn.cluster.runKubectl(t, clusterAdmin, tn.namespace, manifest("audit", logger),
 			"apply", "--dry-run=server", "--warnings-as-errors", "-f", "-")
 	}
-	if err := dryRun("mode: request"); err != nil {
-		t.Errorf("a binding with the same sink: %v", err)
+	if err := dryRun("mode: request, metadata: [{attribute: cost, namespaceAnnotation: cost}]"); err != nil {
+		t.Errorf("a binding with the same sink and attribute: %v", err)
+	}
+	if err := dryRun("mode: request"); err == nil || !strings.Contains(err.Error(), "ends the attribute cost") {
+		t.Errorf("a binding without the attribute: got %v, want a warning that names it", err)
 	}
 	if err := dryRun("url: http://audit.example"); err == nil || !strings.Contains(err.Error(), tn.namespace+"/flux") {
 		t.Errorf("a binding with another sink: got %v, want a warning that names the services", err)
