@@ -183,7 +183,9 @@ func TestConditionsApplyToEachTurnOfAWebSocket(t *testing.T) {
 }
 
 func TestConditionsApplyToGRPC(t *testing.T) {
-	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// A response that ends before the request's body has arrived would leave that body incomplete.
+		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Content-Type", "application/grpc")
 		_, _ = io.WriteString(w, grpcFrame("answer"))
 		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
