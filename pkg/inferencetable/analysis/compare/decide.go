@@ -135,11 +135,13 @@ func compareSplit(s steps, labels []Served, pairs int) (d decision, shared sampl
 	d.verdict, d.measures = evaluate(shown.sums(), shared, shared.rigor(pairs))
 	// A partial outage raises the rates of both sides, and the tolerances with them. The comparison without it can only
 	// make the verdict more serious, because the omitted failures may be the candidate's own.
-	if calm := withoutOutages(intervals); len(calm) < len(intervals) {
+	if calm := withoutOutages(intervals, s[:start]); len(calm) < len(intervals) {
 		judged := standardize(calm)
 		verdict, measures := evaluate(shown.sums(), judged, judged.rigor(pairs))
 		if verdict != Better && comparePrecedence(verdict, d.verdict) < 0 {
 			d.verdict, d.measures, d.hasOutage, shared = verdict, measures, true, judged
+		} else if d.verdict != TooFewRequests {
+			shared = judged // The outage must not excuse the failures of a promoted candidate either.
 		}
 	}
 	if d.verdict != Worse && d.intervals < minSharedIntervals {
@@ -210,7 +212,7 @@ func estimateMoreRequests(shared samples, intervals, pairs int) int {
 	const growth, maxRequests, roundTo = 1.2, 2e6, 50
 
 	logged := float64(shared[candidateSide].totals.Logged)
-	if intervals == 0 {
+	if intervals == 0 || logged == 0 {
 		return plannedRequests
 	}
 	total := logged + float64(shared[baselineSide].totals.Logged)

@@ -188,6 +188,16 @@ func TestRollouts(t *testing.T) {
 		"equal, and both share a partial outage": {
 			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(0.8)), split(600, 0.5, ok)}, "0", "no difference", "s",
 		},
+		"a partial outage fills the split": {
+			200 * ms, []stage{old(200, ok), split(3000, 0.5, fails(0.5))}, "2", "too few requests: ", "bs",
+		},
+		"fails after a split that a partial outage filled": {
+			time.Minute, []stage{old(200, ok), split(150, 0.5, ok), split(1600, 0.5, fails(0.35)), alone(280, fails(0.37))},
+			"2", "", "",
+		},
+		"equal, in a service that often fails": {
+			200 * ms, []stage{old(300, fails(0.3)), split(3000, 0.5, fails(0.3))}, "0", "no difference", "bs",
+		},
 		"fails alone for a moment of the split": {
 			200 * ms, []stage{split(600, 0.5, ok), {100, 0.5, ok, fails(1)}, split(600, 0.5, ok)}, "1", "in: failure rate", "s",
 		},

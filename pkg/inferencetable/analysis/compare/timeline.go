@@ -158,25 +158,34 @@ func widenForSampling(intervals []steps) (wide []steps) {
 	return intervals
 }
 
-// withoutOutages returns the intervals in which about as many requests succeeded as usual. It adds up both sides, so
-// that the choice favors neither.
-func withoutOutages(intervals []steps) []steps {
+// successRate adds up both sides, so that a choice of steps by this rate favors neither. It is 0 without requests.
+func (s steps) successRate() float64 {
+	var succeeded, requests float64
+	for _, step := range s {
+		for side := range step.sides {
+			succeeded += step.sides[side].succeeded.weight
+			requests += step.sides[side].requests()
+		}
+	}
+	return succeeded / max(requests, 1)
+}
+
+// withoutOutages returns the intervals in which about as many requests succeeded as usual. earlier has the steps
+// before the candidate's first request.
+func withoutOutages(intervals []steps, earlier steps) []steps {
 	if len(intervals) == 0 {
 		return nil
 	}
 	rates := make([]float64, len(intervals))
 	for i, interval := range intervals {
-		var succeeded, requests float64
-		for _, step := range interval {
-			for side := range step.sides {
-				succeeded += step.sides[side].succeeded.weight
-				requests += step.sides[side].requests()
-			}
-		}
-		rates[i] = succeeded / requests
+		rates[i] = interval.successRate()
 	}
-	// The upper quartile is a usual rate even if an outage fills most of the time.
+	// The upper quartile is a usual rate even if an outage fills most of the time. Only the time before the split shows
+	// an outage that fills all of it.
 	usual := slices.Sorted(slices.Values(rates))[3*len(rates)/4]
+	if earlier.count(ofBaseline) >= minReference {
+		usual = max(usual, earlier.last(plannedRequests, ofBaseline).successRate())
+	}
 	var calm []steps
 	for i, interval := range intervals {
 		if usual-rates[i] < minOutageDrop {
