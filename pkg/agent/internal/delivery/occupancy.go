@@ -94,7 +94,7 @@ func (s *scheduler) remediesFor(now time.Time, c eventClass) (allowed [remedyCou
 // fill returns the backlog of a room, and its size.
 func (s *scheduler) fill(r room) (backlog float64, bytes int64) {
 	if r == roomBuffer {
-		return s.limiter.Backlog(), s.limiter.BacklogRoom()
+		return s.limiter.Backlog(), s.limiter.BacklogCapacity()
 	}
 	bytes = max(s.stats.SpoolLimit, 1)
 	return float64(s.spoolStats.Bytes-s.spoolStats.RefusedBytes) / float64(bytes), bytes

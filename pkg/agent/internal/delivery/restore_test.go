@@ -93,7 +93,7 @@ func TestFailingEventsDoNotBlockTheSpool(t *testing.T) {
 func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 	for _, isMemoryLow := range []bool{false, true} {
 		s, now := newDefaultScheduler(), simulationStart
-		size := int(s.limiter.Limit() / laneReadAheadDivisor)
+		size := int(s.limiter.Limit() / memory.TypeReadAheadDivisor)
 		failing := &entry{event: newWorldEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 		failing.reservation, failing.retries.hasFailed = s.limiter.Reserve(int64(size)), true
 		for range 2 {

@@ -74,7 +74,7 @@ func (r *Recorder) OverloadCause() string {
 	switch {
 	case r.pause.Load() != nil:
 		return event.BacklogSettings
-	case r.limiter.BacklogShare(r.unbuilt.bytes.Load()) > memory.FullBacklog/2:
+	case r.limiter.BacklogShare(r.unbuilt.bytes.Load()) > memory.OverloadCauseBacklog:
 		return r.buildCause()
 	default:
 		return event.BacklogSink

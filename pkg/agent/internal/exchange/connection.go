@@ -324,7 +324,7 @@ func (c *connection) SkipMessage() {
 
 // MaxPayloadBytes implements multiplex.Observer.
 func (c *connection) MaxPayloadBytes() int64 {
-	if limiter := c.recorder.limiter; float64(limiter.Committed()) > maxLargeBacklog*float64(limiter.Limit()) {
+	if c.recorder.limiter.Exceeds(memory.LargeBodyUsage) {
 		return c.current.config.MaxPayloadBytes
 	}
 	return c.recorder.largestBody(c.current.config)
@@ -335,7 +335,7 @@ func (c *connection) Retain(size int) bool {
 	return c.retained.Resize(max(c.retained.Bytes(), minQueueBytes) + int64(size))
 }
 
-// IsMemoryShort implements multiplex.Observer. It reports whether more than half of the memory for events is in use.
+// IsMemoryShort implements multiplex.Observer.
 func (c *connection) IsMemoryShort() bool {
-	return c.recorder.limiter.Committed() > c.recorder.limiter.Limit()/2
+	return c.recorder.limiter.Exceeds(memory.ConnectionShortageUsage)
 }

@@ -5,28 +5,22 @@ SPDX-License-Identifier: Apache-2.0
 
 package exchange
 
-import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
-
-const (
-	// largeBodyDivisor limits one large body to a quarter of the memory for events.
-	largeBodyDivisor = 4
-	// maxLargeBacklog is the share of the memory, and of the spool, up to which large bodies are kept whole. The rest is
-	// for the events of other exchanges.
-	maxLargeBacklog = 0.5
+import (
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // largestBody returns the size of the largest body that config and the memory limit allow.
 func (r *Recorder) largestBody(config *configSnapshot) int64 {
-	return max(min(config.LargestBody(), r.limiter.Limit()/largeBodyDivisor), config.MaxPayloadBytes)
+	return max(min(config.LargestBody(), r.limiter.Limit()/memory.LargeBodyDivisor), config.MaxPayloadBytes)
 }
 
 // roomForLargeBody returns how many more bytes a large body may take now. It may be negative.
 func (r *Recorder) roomForLargeBody() int64 {
-	if r.sender.Backlog() > maxLargeBacklog {
+	if r.sender.Backlog() > memory.LargeBodyBacklog {
 		return 0
 	}
-	limit := r.limiter.Limit()
-	return min(int64(maxLargeBacklog*float64(limit))-r.limiter.Committed(), limit/largeBodyDivisor)
+	return min(r.limiter.Share(memory.LargeBodyUsage)-r.limiter.Committed(), r.limiter.Limit()/memory.LargeBodyDivisor)
 }
 
 // outgrowsLimit reports whether the body exceeds a maxBytes that can still be raised, with the next chunk or by its

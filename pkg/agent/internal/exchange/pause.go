@@ -12,21 +12,12 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-const (
-	// maxPausedBodyShare is the share of the memory for events above which waiting events give up their bodies.
-	maxPausedBodyShare = 0.5
-	// A pause must end at maxPausedBacklog, which leaves room to build its events before any exchange is shed, and at
-	// maxPausedShare of the memory. Open exchanges can fill the memory without raising the backlog.
-	maxPausedBacklog = 0.7
-	maxPausedShare   = 0.97
-	// Up to maxUnsampledShare of the memory, a pause also keeps the exchanges that only later settings may ask for.
-	maxUnsampledShare = 0.125
-	// A body of up to maxKeptBodyBytes is never given up, because the rest of its event takes about as much memory.
-	maxKeptBodyBytes = minBufferBytes
-)
+// A body of up to maxKeptBodyBytes is never given up, because the rest of its event takes about as much memory.
+const maxKeptBodyBytes = minBufferBytes
 
 // pause is the time in which a Recorder does not know its settings yet. It costs no exchange: the waiting events give
 // up their bodies as the memory fills, and the pause ends if they fill it even so.
@@ -93,7 +84,7 @@ func (r *Recorder) currentConfig() *configSnapshot {
 	switch p := r.pause.Load(); {
 	case p == nil:
 		return r.config.Load()
-	case float64(r.limiter.Committed()) < maxUnsampledShare*float64(r.limiter.Limit()):
+	case float64(r.limiter.Committed()) < memory.PausedUnsampledUsage*float64(r.limiter.Limit()):
 		return p.withUnsampled
 	default:
 		return p.config
@@ -192,8 +183,7 @@ func (p *pause) takeJobs() []*eventJob {
 
 // relievePause gives up as few bodies as it must, and ends the pause if that is not enough.
 func (r *Recorder) relievePause(p *pause) {
-	exceeds := func(share float64) bool { return float64(r.limiter.Committed()) > share*float64(r.limiter.Limit()) }
-	for exceeds(maxPausedBodyShare) && r.pause.Load() != nil {
+	for r.limiter.Exceeds(memory.PausedBodyUsage) && r.pause.Load() != nil {
 		job := p.takeLargest()
 		if job == nil {
 			break
@@ -203,7 +193,7 @@ func (r *Recorder) relievePause(p *pause) {
 		r.unbuilt.bytes.Add(job.reservation.Bytes() - before)
 	}
 
-	isFull := r.limiter.Backlog() > maxPausedBacklog || exceeds(maxPausedShare)
+	isFull := r.limiter.Backlog() > memory.EndPauseBacklog || r.limiter.Exceeds(memory.EndPauseUsage)
 	if isFull && p.endsWhenFull() && len(r.jobs) == 0 { // A further job may have a body to give up.
 		p.onFull()
 	}

@@ -109,8 +109,9 @@ func (r *Recorder) Run(ctx context.Context) {
 // takeBatch returns first, and the jobs behind it in the queue that should be built at the same time. Builders reserve
 // their working memory, so too large a batch would cost bodies. A compressed body may need any amount, and ends it.
 func (r *Recorder) takeBatch(first *eventJob) []*eventJob {
-	const maxJobs, limitDivisor, freeDivisor = 256, 16, 4
-	batch, room := []*eventJob{first}, min(r.limiter.Limit()/limitDivisor, r.limiter.FreeWithHeadroom()/freeDivisor)
+	const maxJobs = 256
+	batch := []*eventJob{first}
+	room := min(r.limiter.Limit()/memory.BuildBatchDivisor, r.limiter.FreeWithHeadroom()/memory.BuildBatchFreeDivisor)
 	isParallel := r.unbuilt.now()-first.queuedAt >= parallelDelay && runtime.GOMAXPROCS(0) > 1
 	for isParallel && len(batch) < maxJobs && len(r.jobs) > 0 {
 		for job := batch[len(batch)-1]; job != nil; job = job.heldRequest {

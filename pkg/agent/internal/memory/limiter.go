@@ -3,20 +3,15 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package memory limits the memory that the agent uses for bodies and events, and pools their buffers.
+// Package memory limits the memory that the sidecar uses for bodies and events, and pools their buffers.
+//
+//   - A [Limiter] owns the limit and the totals of all reservations. It uses atomic operations, and has no lock.
+//   - A [Reservation] owns the part of one body or event. It has one owner at a time, whose lock protects it.
+//   - thresholds.go is the table of all thresholds that divide the limit, also those that other packages apply.
+//   - [GetBuffer] and [PutBuffer] pool buffers, and are safe for concurrent use.
 package memory
 
 import "sync/atomic"
-
-// FullBacklog is the [Limiter.Backlog] above which the event buffer counts as full, and some exchanges are not logged.
-const FullBacklog = 0.8
-
-const (
-	// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
-	headroomDivisor = 16
-	// minBacklogRoomDivisor makes Backlog assume that at least 1/8 of the limit is available for undelivered events.
-	minBacklogRoomDivisor = 8
-)
 
 // Limiter tracks the bytes held by bodies that are being captured, by events that are being built, and by events that
 // are waiting for delivery. It never blocks: a reservation that would exceed the limit fails. It is safe for
@@ -73,9 +68,19 @@ func (l *Limiter) Limit() int64 {
 	return l.limit.Load()
 }
 
-// IsUnderPressure reports whether more than three quarters of the limit are reserved.
+// Share returns a share of the limit in bytes, rounded down.
+func (l *Limiter) Share(share float64) int64 {
+	return int64(share * float64(l.Limit()))
+}
+
+// Exceeds reports whether Committed is above a share of the limit.
+func (l *Limiter) Exceeds(usage float64) bool {
+	return l.Committed() > l.Share(usage)
+}
+
+// IsUnderPressure reports whether the usage is above PressureUsage.
 func (l *Limiter) IsUnderPressure() bool {
-	return l.Committed() > l.Limit()/4*3
+	return l.Exceeds(PressureUsage)
 }
 
 // FreeWithHeadroom returns by how many bytes ResizeWithHeadroom could grow a reservation. It is negative while the
@@ -95,12 +100,12 @@ func (l *Limiter) Backlog() float64 {
 
 // BacklogShare returns the part of Backlog that is due to some of the undelivered bytes.
 func (l *Limiter) BacklogShare(bytes int64) float64 {
-	return float64(bytes) / float64(l.BacklogRoom())
+	return float64(bytes) / float64(l.BacklogCapacity())
 }
 
-// BacklogRoom returns the memory that is available to undelivered events.
-func (l *Limiter) BacklogRoom() int64 {
-	return max(l.undelivered.Load()+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
+// BacklogCapacity returns the memory that is available to undelivered events.
+func (l *Limiter) BacklogCapacity() int64 {
+	return max(l.undelivered.Load()+l.FreeWithHeadroom(), l.Limit()/minBacklogCapacityDivisor, 1)
 }
 
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.
@@ -142,7 +147,7 @@ func (r *Reservation) ResizeWithHeadroom(size int64) bool {
 	limit := r.limiter.Limit()
 	headroom := limit / headroomDivisor
 	if r.isSpare {
-		headroom = limit / 2
+		headroom = limit / spareHeadroomDivisor
 	}
 	return r.resize(size, limit-headroom)
 }
