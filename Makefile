@@ -179,9 +179,9 @@ stress: ## Look for flaky tests: repeat the short tests, or those of PACKAGES, i
 .PHONY: simulation
 simulation: FIRST := 1
 simulation: SEEDS := 30000
-simulation: ## Check the promises of delivery in SEEDS (default 30000) random worlds, from the seed FIRST.
-	go test -v -count=1 -timeout=2h -run='^TestRandomWorlds$$' ./pkg/agent/internal/delivery \
-		-worlds.first=$(FIRST) -worlds.count=$(SEEDS) -worlds.shrink
+simulation: ## Check the promises of delivery in SEEDS (default 30000) random scenarios, from the seed FIRST.
+	go test -v -count=1 -timeout=2h -run='^TestRandomScenarios$$' ./pkg/agent/internal/delivery \
+		-scenarios.first=$(FIRST) -scenarios.count=$(SEEDS) -scenarios.shrink
 
 .PHONY: wire
 wire: EXCHANGES := 20000

@@ -7,7 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // To follow an event, read [Sender.Enqueue], and then add, startAttempt, finishAttempt and decide in scheduler.go. The
 // scheduler makes all decisions. The Sender, its workers and the spooler add the clock, the I/O and the building of
-// smaller events. TestRandomWorlds states the promises that the policy keeps.
+// smaller events. TestRandomScenarios states the promises that the policy keeps.
 //
 // An event is always in one of the states below, in which it waits in a queue or is in flight. A 2xx response in any
 // state releases it as delivered. An isolated failure is one that follows the acceptance of another event.

@@ -56,7 +56,7 @@ func TestFailingEventsDoNotBlockTheSpool(t *testing.T) {
 					for range count {
 						exchanges++
 						for id, eventType := range map[string]string{"healthy": cloudevent.TypeRequest, "failing": failingType} {
-							e := newWorldEvent(id+strconv.FormatUint(exchanges, 10), eventType, "", body{bytes: 8001}.data())
+							e := newTestEvent(id+strconv.FormatUint(exchanges, 10), eventType, "", body{bytes: 8001}.data())
 							sender.Enqueue(e, event.Origin{}, limiter.Reserve(8001+event.MinOverhead))
 						}
 						time.Sleep(200 * time.Millisecond)
@@ -94,7 +94,7 @@ func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 	for _, isMemoryLow := range []bool{false, true} {
 		s, now := newDefaultScheduler(), simulationStart
 		size := int(s.limiter.Limit() / memory.TypeReadAheadDivisor)
-		failing := &entry{event: newWorldEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
+		failing := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 		failing.reservation, failing.retries.hasFailed = s.limiter.Reserve(int64(size)), true
 		for range 2 {
 			s.shelve(failing.shelfKey(), storedSegment{Segment: new(spool.Segment)})
@@ -119,7 +119,7 @@ func TestSpoolShowsOneStepBeforeTheNext(t *testing.T) {
 	s, now := newDefaultScheduler(), simulationStart
 	s.stats.SpoolLimit = 2 << 20
 	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
-	e := &entry{event: newWorldEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
+	e := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
 	s.shelve(e.shelfKey(), storedSegment{Segment: new(spool.Segment)})
 	s.shelves[0].diskBytes = s.stats.SpoolLimit * 45 / 100

@@ -53,12 +53,12 @@ func TestShutdownWithSpooledEventsThatKeepFailing(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Second) }) // The attempts in flight must end.
 
 			for range events {
-				failing := newWorldEvent("", cloudevent.TypeRequest, "", body{bytes: bodyBytes}.data())
+				failing := newTestEvent("", cloudevent.TypeRequest, "", body{bytes: bodyBytes}.data())
 				sender.Enqueue(failing, event.Origin{}, limiter.Reserve(bodyBytes+event.MinOverhead))
 				time.Sleep(50 * time.Millisecond)
 			}
 			for range staleAge / time.Second {
-				sender.Enqueue(newWorldEvent("", cloudevent.TypeResponse, "", nil), event.Origin{}, nil)
+				sender.Enqueue(newTestEvent("", cloudevent.TypeResponse, "", nil), event.Origin{}, nil)
 				time.Sleep(time.Second)
 			}
 			sender.BeginShutdown()

@@ -17,40 +17,40 @@ import (
 
 const usageBytes = 301
 
-// withPressure may add usage events, and a buffer that a failure fills. It has its own dice, so that the worlds of
-// TestRareWorlds stay as they are.
-func (w world) withPressure() world {
-	d := dice{rand.New(rand.NewPCG(w.seed, 3))}
+// withPressure may add usage events, and a buffer that a failure fills. It has its own dice, so that the scenarios of
+// TestRareScenarios stay as they are.
+func (s scenario) withPressure() scenario {
+	d := dice{rand.New(rand.NewPCG(s.seed, 3))}
 	isTight := d.percent(20)
-	if w.hasUsageEvents = !w.isKServe && (d.percent(15) || (isTight && d.percent(40))); w.hasUsageEvents {
-		if usage := []string{cloudevent.KindUsage}; w.subscriber.answer != "" {
-			w.subscribedKinds = oneOf(d, w.subscribedKinds, usage, slices.Concat(w.subscribedKinds, usage))
+	if s.hasUsageEvents = !s.isKServe && (d.percent(15) || (isTight && d.percent(40))); s.hasUsageEvents {
+		if usage := []string{cloudevent.KindUsage}; s.subscriber.answer != "" {
+			s.subscribedKinds = oneOf(d, s.subscribedKinds, usage, slices.Concat(s.subscribedKinds, usage))
 		}
 	}
 	if !isTight {
-		return w
+		return s
 	}
 
 	// A kill loses what a full spool has not taken.
-	w.tightBytes, w.hasSmallMemory, w.killAt = oneOf[int64](d, 2<<20, 4<<20), false, forGood
-	from, to := time.Duration(0), w.calls[len(w.calls)-1].at
-	if failures := append(slices.Clip(w.outages), w.subscriber, w.partition); failures[0].answer != "" {
-		from, to = min(failures[0].from, to), min(failures[0].to, w.shutdownAt-time.Second)
+	s.tightBytes, s.hasSmallMemory, s.killAt = oneOf[int64](d, 2<<20, 4<<20), false, forGood
+	from, to := time.Duration(0), s.calls[len(s.calls)-1].at
+	if failures := append(slices.Clip(s.outages), s.subscriber, s.partition); failures[0].answer != "" {
+		from, to = min(failures[0].from, to), min(failures[0].to, s.shutdownAt-time.Second)
 	}
 	for range int(d.between(50, 400)) {
-		w.calls = append(w.calls, call{
+		s.calls = append(s.calls, call{
 			at:            from + time.Duration(d.Float64()*float64(to-from)),
 			bodies:        [2]body{{bytes: int(d.between(10_000, 90_000)) | 1}, {bytes: 501}},
 			isPartitioned: d.percent(33), isUnselected: d.percent(50),
 		})
 	}
-	slices.SortFunc(w.calls, func(a, b call) int { return cmp.Compare(a.at, b.at) })
-	return w
+	slices.SortFunc(s.calls, func(a, b call) int { return cmp.Compare(a.at, b.at) })
+	return s
 }
 
 // keepsBodies reports whether the owner has chosen whole events over new ones.
-func (w *world) keepsBodies() bool {
-	return w.isKServe || (w.retry != nil && w.hasDeadLetterSink)
+func (s *scenario) keepsBodies() bool {
+	return s.isKServe || (s.retry != nil && s.hasDeadLetterSink)
 }
 
 // checkRoom checks the promises about a full buffer.

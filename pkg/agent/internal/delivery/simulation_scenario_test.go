@@ -73,7 +73,7 @@ type call struct {
 	isUnselected bool
 }
 
-type world struct {
+type scenario struct {
 	seed uint64
 
 	hasSpool, hasDeadLetterSink, isKServe, hasSmallMemory, hasUsageEvents bool
@@ -130,7 +130,7 @@ var largeChats = sync.OnceValue(func() []*chat {
 	} {
 		text := `{"model":"m","messages":[` + c[1] + `]}`
 		data := slices.Clip([]byte(text + strings.Repeat(" ", 1-len(text)%2)))
-		shortened := newDefaultBuilder().Shorten(newWorldEvent("", cloudevent.TypeRequest, "", data), event.OmittedSize)
+		shortened := newDefaultBuilder().Shorten(newTestEvent("", cloudevent.TypeRequest, "", data), event.OmittedSize)
 		chats = append(chats, &chat{name: c[0], data: data, shortenedBytes: len(shortened.Data())})
 	}
 	return chats
@@ -157,7 +157,7 @@ func (b body) class() string {
 	}
 }
 
-func newWorldEvent(id, eventType, correlationID string, data []byte) *event.Event {
+func newTestEvent(id, eventType, correlationID string, data []byte) *event.Event {
 	attributes := []event.Attribute{
 		{Name: cloudevent.ID, Value: id},
 		{Name: cloudevent.Type, Value: eventType},
@@ -184,89 +184,89 @@ func (d dice) seconds(low, high float64) time.Duration {
 
 func oneOf[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
 
-func drawWorld(seed uint64) world {
+func drawScenario(seed uint64) scenario {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	w := world{seed: seed, banAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.2)}
+	s := scenario{seed: seed, banAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.2)}
 	if d.percent(50) {
-		w.hasSpool, w.hasDeadLetterSink = d.percent(45), d.percent(30)
-		w.isKServe, w.hasSmallMemory = d.percent(30), d.percent(25)
+		s.hasSpool, s.hasDeadLetterSink = d.percent(45), d.percent(30)
+		s.isKServe, s.hasSmallMemory = d.percent(30), d.percent(25)
 	}
 
 	duration := d.seconds(10, 180)
-	w.drawCalls(d, duration)
-	w.shutdownAt = duration + oneOf(d, time.Second, d.seconds(30, 120), d.seconds(120, 300))
+	s.drawCalls(d, duration)
+	s.shutdownAt = duration + oneOf(d, time.Second, d.seconds(30, 120), d.seconds(120, 300))
 
 	draw := func(answers ...answer) failure {
 		from := max(time.Duration((d.Float64()*1.2-0.2)*float64(duration)), 0)
 		return failure{oneOf(d, answers...), from, from + d.seconds(2, 150)}
 	}
 	for range oneOf(d, 0, 0, 0, 1, 1, 2) {
-		w.outages = append(w.outages, draw(noConnection, noConnection, hangs, "503", "503", asksForPause))
+		s.outages = append(s.outages, draw(noConnection, noConnection, hangs, "503", "503", asksForPause))
 	}
 	if d.percent(40) {
-		w.maxBytes = oneOf(d, 1<<20, 1<<20, 300_000, 100_000)
-		w.tooLarge = oneOf(d, "413", "413", "503", "503", "500", "400", closes)
-		if w.maxBytes == 1<<20 && d.percent(10) {
-			w.tooLarge = hangs // The sink stops reading.
+		s.maxBytes = oneOf(d, 1<<20, 1<<20, 300_000, 100_000)
+		s.tooLarge = oneOf(d, "413", "413", "503", "503", "500", "400", closes)
+		if s.maxBytes == 1<<20 && d.percent(10) {
+			s.tooLarge = hangs // The sink stops reading.
 		}
 	}
 	if d.percent(10) {
-		w.forbidden = oneOf(d, cloudevent.KindRequest, cloudevent.KindResponse, cloudevent.KindReport)
+		s.forbidden = oneOf(d, cloudevent.KindRequest, cloudevent.KindResponse, cloudevent.KindReport)
 	}
 	if d.percent(20) {
-		w.poison = oneOf(d, "500", "500", "503", "400", hangs)
+		s.poison = oneOf(d, "500", "500", "503", "400", hangs)
 		for range 1 + d.IntN(3) {
-			w.calls[d.IntN(len(w.calls))].poisoned = oneOf(d, callKinds[:]...)
+			s.calls[d.IntN(len(s.calls))].poisoned = oneOf(d, callKinds[:]...)
 		}
 	}
 	if d.percent(30) {
-		w.subscriber = draw("500", "500", "503", hangs, hangs)
+		s.subscriber = draw("500", "500", "503", hangs, hangs)
 		if d.percent(30) {
-			w.subscriber.to = forGood
+			s.subscriber.to = forGood
 		}
 		all := []string{cloudevent.KindRequest, cloudevent.KindResponse, cloudevent.KindReport}
-		w.subscribedKinds = oneOf(d, all, all[:2], all[:1], all[1:2])
+		s.subscribedKinds = oneOf(d, all, all[:2], all[:1], all[1:2])
 	}
 	if d.percent(8) {
-		w.partition = draw("500", "503")
-		w.partition.to += oneOf(d, 0, d.seconds(60, 300))
-		for i := range w.calls {
-			w.calls[i].isPartitioned = d.percent(33)
+		s.partition = draw("500", "503")
+		s.partition.to += oneOf(d, 0, d.seconds(60, 300))
+		for i := range s.calls {
+			s.calls[i].isPartitioned = d.percent(33)
 		}
 	}
-	if w.subscriber.answer != "" {
-		w.drawTrigger(d)
+	if s.subscriber.answer != "" {
+		s.drawTrigger(d)
 	}
 	if d.percent(12) {
-		w.retry = new(oneOf(d, 0, 3, 10))
-		w.hasDeadLetterSink = d.percent(60)
+		s.retry = new(oneOf(d, 0, 3, 10))
+		s.hasDeadLetterSink = d.percent(60)
 	}
-	if w.hasDeadLetterSink && d.percent(40) {
-		w.deadLetterOutage = draw(noConnection, "503", hangs)
-		w.deadLetterOutage.to += oneOf(d, 0, forGood)
+	if s.hasDeadLetterSink && d.percent(40) {
+		s.deadLetterOutage = draw(noConnection, "503", hangs)
+		s.deadLetterOutage.to += oneOf(d, 0, forGood)
 	}
-	w.limitsDeadLetters = w.hasDeadLetterSink && d.percent(30)
+	s.limitsDeadLetters = s.hasDeadLetterSink && d.percent(30)
 	if d.percent(8) {
-		w.banAt = time.Duration(d.Float64() * float64(w.shutdownAt))
+		s.banAt = time.Duration(d.Float64() * float64(s.shutdownAt))
 	}
-	if w.hasSpool && d.percent(30) {
-		w.killAt = time.Duration(d.Float64() * float64(duration))
+	if s.hasSpool && d.percent(30) {
+		s.killAt = time.Duration(d.Float64() * float64(duration))
 	}
-	return w
+	return s
 }
 
-func (w *world) drawTrigger(d dice) {
+func (s *scenario) drawTrigger(d dice) {
 	// Knative's Broker reports a subscriber's failure with 500, so 503 comes from a sink without Triggers.
-	w.selectsWhole = w.subscriber.answer != "503" && d.percent(35)
-	if w.selectsCalls = d.percent(30); w.selectsCalls {
+	s.selectsWhole = s.subscriber.answer != "503" && d.percent(35)
+	if s.selectsCalls = d.percent(30); s.selectsCalls {
 		selectedPercent := oneOf(d, 10, 50)
-		for i := range w.calls {
-			w.calls[i].isUnselected = !d.percent(selectedPercent)
+		for i := range s.calls {
+			s.calls[i].isUnselected = !d.percent(selectedPercent)
 		}
 	}
 }
 
-func (w *world) drawCalls(d dice, duration time.Duration) {
+func (s *scenario) drawCalls(d dice, duration time.Duration) {
 	count := int(oneOf(d, d.between(1, 10), d.between(1, 10), d.between(10, 100), d.between(10, 100), d.between(100, 600)))
 	if d.percent(3) {
 		count = int(d.between(600, 3000))
@@ -296,7 +296,7 @@ func (w *world) drawCalls(d dice, duration time.Duration) {
 				b.bytes = int(d.between(200, 8000)) | 1
 			}
 		}
-		w.calls = append(w.calls, c)
+		s.calls = append(s.calls, c)
 	}
-	slices.SortFunc(w.calls, func(a, b call) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(s.calls, func(a, b call) int { return cmp.Compare(a.at, b.at) })
 }
