@@ -49,7 +49,7 @@ func (s *scheduler) recount(e *entry) {
 		return
 	}
 	class := eventClass{
-		lane: e.laneKey(), isWaiting: !s.isInFlight(e), goesToDeadLetterSink: e.goesToDeadLetterSink(),
+		lane: e.laneKey(), isWaiting: !e.isInFlight(), goesToDeadLetterSink: e.goesToDeadLetterSink(),
 		canDropBody: e.canDropBody(), isLarge: s.canShorten(e), mayHaveReached: e.retries.mayHaveReached,
 		isolatedFailures: e.retries.isolatedFailures, failoverAt: e.failoverAt.Truncate(failoverInterval),
 	}
@@ -103,9 +103,10 @@ func (s *scheduler) fill(r room) (backlog float64, bytes int64) {
 // measure returns what fills a room. Refused events do not count, because they are dropped first.
 func (s *scheduler) measure(now time.Time, r room) occupancy {
 	backlog, roomBytes := s.fill(r)
+	// The sums are in bytes until the end. They are then exact, and do not depend on the order of the map.
 	o := occupancy{backlog: backlog}
 	add := func(c eventClass, bytes int64) [remedyCount]bool {
-		share, allowed := float64(bytes)/float64(roomBytes), s.remediesFor(now, c)
+		share, allowed := float64(bytes), s.remediesFor(now, c)
 		switch {
 		case c.goesToDeadLetterSink && s.mayTryDeadLetterSink(now, c.lane):
 			o.leaving += share
@@ -136,6 +137,12 @@ func (s *scheduler) measure(now time.Time, r room) occupancy {
 		if r == roomSpool && !sh.key.isRefused {
 			add(sh.key.class(), sh.diskBytes)
 		}
+	}
+	for _, sum := range []*float64{&o.bodies, &o.waitingUsage, &o.leaving, &o.stalled} {
+		*sum /= float64(roomBytes)
+	}
+	for remedy := range o.eligible {
+		o.eligible[remedy] /= float64(roomBytes)
 	}
 	return o
 }

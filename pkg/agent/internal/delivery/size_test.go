@@ -73,7 +73,7 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 	s.sinkQueue.breaker.cooldownUntil = now.Add(maxCooldown)
 	for s.startAttempt(now) == e && e.size.reduceTo != formWhole && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
 	}
-	if !s.isInFlight(e) || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
+	if !e.isInFlight() || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
 		t.Errorf("got the state %q and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
 	}
 }
