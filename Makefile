@@ -181,7 +181,7 @@ simulation: FIRST := 1
 simulation: SEEDS := 30000
 simulation: ## Check the promises of delivery in SEEDS (default 30000) random scenarios, from the seed FIRST.
 	go test -v -count=1 -timeout=2h -run='^TestRandomScenarios$$' ./pkg/agent/internal/delivery \
-		-scenarios.first=$(FIRST) -scenarios.count=$(SEEDS) -scenarios.shrink
+		-scenarios.first=$(FIRST) -scenarios.count=$(SEEDS) -scenarios.shrink -scenarios.tolerance=1
 
 .PHONY: wire
 wire: EXCHANGES := 20000

@@ -83,7 +83,8 @@ func TestSilentSinkHasAdmitted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			sender := New(Config{Builder: newDefaultBuilder()}, memory.NewLimiter(1<<20), zap.NewNop())
 			sender.scheduler.sinkQueue.client = senderFunc(func(context.Context, *event.Event) protocol.Result {
-				return new(history).reply(test.answer, time.Millisecond, nil, nil)
+				time.Sleep(test.answer.delay(time.Millisecond))
+				return test.answer.result()
 			})
 			sender.Enqueue(event.New(nil, "", nil), event.Origin{}, nil)
 			for range 2 { // The first check is during an attempt that hangs, and the second after it.

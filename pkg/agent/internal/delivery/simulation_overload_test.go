@@ -11,11 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
-
-const usageBytes = 301
 
 // withPressure may add usage events, and a buffer that a failure fills. It has its own dice, so that the scenarios of
 // TestRareScenarios stay as they are.
@@ -48,75 +45,92 @@ func (s scenario) withPressure() scenario {
 	return s
 }
 
-// keepsBodies reports whether the owner has chosen whole events over new ones.
-func (s *scenario) keepsBodies() bool {
-	return s.isKServe || (s.retry != nil && s.hasDeadLetterSink)
+// overloads each lead to one step of the manual's list for a full buffer, or to one limit of a step. They have a single
+// failure, so the oracle can say how much the sidecar must keep.
+var overloads = []func(*scenario, dice){
+	// An outage in which no event can have reached a subscriber.
+	func(s *scenario, d dice) {
+		s.hasSpool = d.percent(30)
+		s.addSteadyCalls(int(d.between(300, 500)), int(d.between(50_000, 60_000)))
+		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503", asksForPause))}
+	},
+	// An outage that a subscriber may have caused. Even without their bodies, the events would fill the buffer.
+	func(s *scenario, d dice) {
+		s.hasSpool = d.percent(30)
+		s.addSteadyCalls(int(d.between(450, 550)), int(d.between(10_001, 30_000)))
+		s.outages = []failure{s.failAllCalls(oneOf[answer](d, "500", "502", "504"))}
+	},
+	// An outage beside a dead letter sink that works.
+	func(s *scenario, d dice) {
+		s.hasDeadLetterSink, s.hasSpool, s.hasUsageEvents = true, d.percent(30), d.percent(30)
+		s.addSteadyCalls(int(d.between(200, 300)), int(d.between(15_000, 30_000)))
+		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503", "500"))}
+	},
+	// Large bodies take nearly half of the buffer, and the other events fit only if those are shortened.
+	func(s *scenario, d dice) {
+		s.tightBytes = 8 << 20
+		picture := largeChats()[0]
+		s.addSteadyCalls(5, 0)
+		for i := range s.calls {
+			s.calls[i].bodies[0] = body{bytes: len(picture.data), chat: picture}
+		}
+		s.addSteadyCalls(int(d.between(70, 85)), 60_000)
+		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503"))}
+	},
+	// Usage events keep coming in an outage, and fit only if bodies are dropped.
+	func(s *scenario, d dice) {
+		s.hasUsageEvents = true
+		s.addSteadyCalls(int(d.between(170, 185)), int(d.between(30_000, 35_000)))
+		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503"))}
+	},
+	// A subscriber fails all requests. Even without their bodies, they would fill the buffer.
+	func(s *scenario, d dice) {
+		s.tightBytes = 1 << 20
+		s.addSteadyCalls(int(d.between(450, 550)), int(d.between(1000, 15_000)))
+		s.subscriber, s.subscribedKinds = s.failAllCalls("500"), []string{cloudevent.KindRequest}
+	},
+	// A few events keep failing, and a burst of others fills the buffer.
+	func(s *scenario, d dice) {
+		s.addSteadyCalls(int(d.between(60, 100)), 1000)
+		for i := range 5 {
+			s.calls[4*i].isPartitioned = true
+		}
+		s.isSteady, s.latency = false, 200*time.Millisecond
+		for range 300 {
+			s.addCall(2*time.Millisecond, int(d.between(20_000, 40_000)))
+		}
+		s.partition = s.failAllCalls("500")
+	},
 }
 
-// checkRoom checks the promises about a full buffer.
-func (h *history) checkRoom(report reporter) {
-	hasIdleDeadLetterSink := h.hasDeadLetterSink && h.deadLetterOutage.answer == "" && !h.limitsDeadLetters
-	var failedBytes int64
-	for _, e := range h.events {
-		leastBytes := min(e.body.bytes, minReducibleBytes)
-		if h.isKServe {
-			leastBytes = e.body.bytes // Such an event keeps its body.
-		}
-		if e.hasFailed || h.selects(e) {
-			failedBytes += int64(leastBytes) + event.MinOverhead
-		}
-		looksTooLarge := h.looksTooLarge(e) || (e.isPoisoned && e.body.class() == "large")
-		if e.omitted == event.OmittedSize && h.tooLarge == "" && !looksTooLarge && !h.followsRefusedSize(e) {
-			report("reason", "%s was called too large", e)
-		}
-		isSpared := h.keepsBodies() || (hasIdleDeadLetterSink && !h.hasUsageEvents)
-		if e.omitted == event.OmittedMemory && e.body.class() != "large" && isSpared {
-			report("spares", "%s lost its body to make room", e)
-		}
+// scenarioFor returns the scenario of a seed. Every fifth one is one of the overloads, in turn.
+func scenarioFor(seed uint64) scenario {
+	if seed%5 != 0 {
+		return drawScenario(seed).withPressure()
 	}
-	// Attempts may hold half of the buffer, and a quarter of the rest stays with failing events.
-	mayEvict := failedBytes > h.limiter.Limit()/10 || h.retry != nil || h.hasDeadLetterSink
-	if !mayEvict && h.stats.Lost[event.LostRetries] > 0 {
-		report("waits", "events were evicted, although they would take only %d KB in their smallest form", failedBytes/1000)
+	d := dice{rand.New(rand.NewPCG(seed, 4))}
+	s := scenario{
+		seed: seed, payloadNoneAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.05), tightBytes: 2 << 20, isSteady: true,
 	}
-	if !h.hasSpool && !h.keepsBodies() {
-		for _, at := range h.unbilledAt {
-			if e := h.findIdleBody(at); e != nil {
-				report("billed", "a usage event was lost at %s, while %s waited with its body", tenths(at), e)
-			}
-		}
+	overloads[seed/5%uint64(len(overloads))](&s, d)
+	s.shutdownAt = s.calls[len(s.calls)-1].at + 2*patience
+	return s
+}
+
+func (s *scenario) addSteadyCalls(count, requestBytes int) {
+	for range count {
+		s.addCall(400*time.Millisecond, requestBytes)
 	}
 }
 
-// findIdleBody returns an event that could have made room for a usage event at a time, or nil. A burst leaves no time
-// for that, and the sidecar knows that usage events need room only while some of them wait.
-func (h *history) findIdleBody(at time.Duration) *tracked {
-	const reactionTime = 3 * tickInterval
-	isBusy := map[*tracked]bool{}
-	for _, r := range h.requests {
-		duration := time.Second
-		if r.answer == hangs || r.answer == "dead letter: "+hangs {
-			duration += defaultTimeout
-		}
-		isBusy[r.event] = isBusy[r.event] || (r.at <= at && r.at+duration >= at-reactionTime)
+func (s *scenario) addCall(after time.Duration, requestBytes int) {
+	if len(s.calls) > 0 {
+		after += s.calls[len(s.calls)-1].at
 	}
-	var idle *tracked
-	var burstBytes int64
-	var isUsageWaiting bool
-	for _, e := range h.events {
-		switch {
-		case e.at > at, e.arrivedAt < at:
-		case e.at > at-reactionTime:
-			burstBytes += int64(e.body.bytes) + event.MinOverhead
-		case isBusy[e], e.arrivedAt == forGood:
-		case e.kind == cloudevent.KindUsage:
-			isUsageWaiting = true
-		case e.body.bytes > minReducibleBytes && e.wholeAt != forGood:
-			idle = e
-		}
-	}
-	if !isUsageWaiting || burstBytes > h.limiter.Limit()/50 {
-		return nil
-	}
-	return idle
+	s.calls = append(s.calls, call{at: after, bodies: [2]body{{bytes: requestBytes | 1}, {bytes: 101}}})
+}
+
+// failAllCalls returns a failure that lasts until after the last call.
+func (s *scenario) failAllCalls(a answer) failure {
+	return failure{answer: a, to: s.calls[len(s.calls)-1].at + 5*time.Second}
 }

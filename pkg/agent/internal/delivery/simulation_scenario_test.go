@@ -11,6 +11,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,15 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-const (
-	// patience covers an attempt that times out, the longest cooldown, and the backlog.
-	patience = time.Minute
-	forGood  = 1000 * time.Hour
-	// longestBackoff precedes the last of an event's ten retries.
-	longestBackoff = 103 * time.Second
-	// roomyBacklog is the backlog up to which the buffer has room.
-	roomyBacklog = 0.65
-)
+const forGood = 1000 * time.Hour
 
 // answer is how a sink responds: a status, or one of the constants.
 type answer string
@@ -79,11 +72,13 @@ type scenario struct {
 	hasSpool, hasDeadLetterSink, isKServe, hasSmallMemory, hasUsageEvents bool
 	// tightBytes is the size of the buffer, and of any spool, unless it is 0.
 	tightBytes int64
+	// isSteady is true if the calls are so evenly spaced that the overload steps can keep up, and no attempt hangs.
+	isSteady bool
 
 	// retry is delivery.retry, or nil.
 	retry *int
-	// banAt is when the settings ban bodies, or forGood.
-	banAt time.Duration
+	// payloadNoneAt is when the settings change to payload: None, or forGood.
+	payloadNoneAt time.Duration
 	// killAt is when the sidecar is killed and restarted beside its spool, or forGood.
 	killAt time.Duration
 
@@ -109,6 +104,47 @@ type scenario struct {
 	deadLetterOutage failure
 	// limitsDeadLetters is true if the dead letter sink has the size limit of the sink.
 	limitsDeadLetters bool
+}
+
+// offer is an event that a scenario offers to the sidecar, which may shed it.
+type offer struct {
+	at                  time.Duration
+	kind, correlationID string
+	body                body
+
+	isPoisoned, isPartitioned, isUnselected bool
+}
+
+// listOffers returns the events of the calls, and a report for each minute and for the shutdown, in order.
+func (s *scenario) listOffers() (offers []*offer) {
+	const statusBytes = 301
+	for i, c := range s.calls {
+		add := func(kind string, b body) {
+			offers = append(offers, &offer{
+				at: c.at, kind: kind, correlationID: strconv.Itoa(i), body: b,
+				isPoisoned:    c.poisoned == kind && s.poison != "",
+				isPartitioned: c.isPartitioned && s.partition.answer != "",
+				isUnselected:  c.isUnselected && s.selectsCalls,
+			})
+		}
+		add(cloudevent.KindRequest, c.bodies[0])
+		add(cloudevent.KindResponse, c.bodies[1])
+		if s.hasUsageEvents {
+			add(cloudevent.KindUsage, body{bytes: statusBytes})
+		}
+	}
+	for at := time.Minute; at < s.shutdownAt+time.Minute && !s.isKServe; at += time.Minute {
+		offers = append(offers, &offer{at: min(at, s.shutdownAt), kind: cloudevent.KindReport, body: body{bytes: statusBytes}})
+	}
+	slices.SortStableFunc(offers, func(a, b *offer) int { return cmp.Compare(a.at, b.at) })
+	return offers
+}
+
+func (s *scenario) bufferBytes() int64 {
+	if s.hasSmallMemory {
+		return 16 << 20
+	}
+	return cmp.Or(s.tightBytes, 128<<20)
 }
 
 var callKinds = [2]string{cloudevent.KindRequest, cloudevent.KindResponse}
@@ -186,7 +222,7 @@ func oneOf[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
 
 func drawScenario(seed uint64) scenario {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	s := scenario{seed: seed, banAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.2)}
+	s := scenario{seed: seed, payloadNoneAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.2)}
 	if d.percent(50) {
 		s.hasSpool, s.hasDeadLetterSink = d.percent(45), d.percent(30)
 		s.isKServe, s.hasSmallMemory = d.percent(30), d.percent(25)
@@ -247,7 +283,7 @@ func drawScenario(seed uint64) scenario {
 	}
 	s.limitsDeadLetters = s.hasDeadLetterSink && d.percent(30)
 	if d.percent(8) {
-		s.banAt = time.Duration(d.Float64() * float64(s.shutdownAt))
+		s.payloadNoneAt = time.Duration(d.Float64() * float64(s.shutdownAt))
 	}
 	if s.hasSpool && d.percent(30) {
 		s.killAt = time.Duration(d.Float64() * float64(duration))
