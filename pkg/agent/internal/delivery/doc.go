@@ -30,8 +30,8 @@ SPDX-License-Identifier: Apache-2.0
 //  3. Otherwise each event gets a prompt first attempt. Events wait in lanes by type, which share a concurrency that
 //     overload lowers. A lane that keeps failing throttles only its own retries (lane.go, queue.go).
 //  4. An event is given up if it is rejected, is too large, or runs out of retries. It goes to the dead letter sink, or
-//     else loses its body, or else is lost (retry.go, size.go, scheduler.giveUp).
-//  5. planRoom decides what a full buffer or spool gives up (room.go), from running totals (occupancy.go). makeRoom
+//     else loses its body, or else is lost (retry.go, size.go, scheduler.stopRetrying).
+//  5. planOverload decides what a full buffer or spool gives up (room.go), from running totals (occupancy.go). relieveOverload
 //     carries that out (evict.go).
 //  6. Events fail over to the dead letter sink for room, in a shutdown, and with delivery.retry in an outage
 //     (failover.go).

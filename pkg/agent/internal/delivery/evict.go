@@ -25,30 +25,30 @@ const (
 )
 
 // isEvictable reports whether events with this past keep failing while the sink accepts others. In an outage, none does.
-func (s *scheduler) isEvictable(key laneKey, past retries) bool {
+func (s *scheduler) isEvictable(key eventType, past retries) bool {
 	q := &s.sinkQueue
-	return max(past.isolatedFailures, q.lane(key).isolatedFailures) >= isolatedFailuresToEvict && !q.isDown()
+	return max(past.isolatedFailures, q.typeQueue(key).isolatedFailures) >= isolatedFailuresToEvict && !q.isDown()
 }
 
-// planFor is planRoom for the present state of a room.
-func (s *scheduler) planFor(now time.Time, r room) plan {
+// planFor is planOverload for the present state of a room.
+func (s *scheduler) planFor(now time.Time, r store) plan {
 	if backlog, _ := s.fill(r); backlog <= memory.FullBacklog {
 		return plan{}
 	}
-	return planRoom(s.measure(now, r))
+	return planOverload(s.measure(now, r))
 }
 
-// makeRoom carries out the plans for the buffer and the spool, until events have to lose their bodies. It removes and
+// relieveOverload carries out the plans for the buffer and the spool, until events have to lose their bodies. It removes and
 // returns those. The caller must pass each to finishReduction, and repeat this until there is none.
-func (s *scheduler) makeRoom(now time.Time) (toReduce []*entry) {
-	s.evictRefused()
+func (s *scheduler) relieveOverload(now time.Time) (toReduce []*entry) {
+	s.evictDenied()
 	hasProgress := true
 	for hasProgress && len(toReduce) == 0 {
-		toReduce, hasProgress = s.carryOut(now, roomBuffer, s.planFor(now, roomBuffer))
+		toReduce, hasProgress = s.carryOut(now, storeBuffer, s.planFor(now, storeBuffer))
 	}
 	if len(toReduce) == 0 && s.settledSpoolSteps == s.spoolSteps {
-		s.spoolPlan = s.planFor(now, roomSpool)
-		if toReduce, hasProgress = s.carryOut(now, roomSpool, s.spoolPlan); hasProgress {
+		s.spoolPlan = s.planFor(now, storeSpool)
+		if toReduce, hasProgress = s.carryOut(now, storeSpool, s.spoolPlan); hasProgress {
 			s.spoolSteps++
 		}
 	}
@@ -56,17 +56,17 @@ func (s *scheduler) makeRoom(now time.Time) (toReduce []*entry) {
 }
 
 // carryOut applies a plan that has just been made. For the spool, it finds only the events that have been loaded.
-func (s *scheduler) carryOut(now time.Time, r room, p plan) (toReduce []*entry, hasProgress bool) {
+func (s *scheduler) carryOut(now time.Time, r store, p plan) (toReduce []*entry, hasProgress bool) {
 	if p.share == 0 {
 		return nil, false
 	}
-	_, roomBytes := s.fill(r)
-	isEligible := func(e *entry) bool { return e.total != nil && e.total.remedies[p.remedy] }
+	_, storeBytes := s.fill(r)
+	isEligible := func(e *entry) bool { return e.total != nil && e.total.steps[p.step] }
 	lists := slices.Concat(s.sinkQueue.lists(), s.deadLetterQueue.lists())
-	chosen := lists.removeOldest(int64(p.share*float64(roomBytes)), isEligible)
+	chosen := lists.removeOldest(int64(p.share*float64(storeBytes)), isEligible)
 	for _, e := range chosen {
 		switch {
-		case p.remedy == failOver, p.remedy == failOverUsage:
+		case p.step == failOver, p.step == failOverUsage:
 			s.deadLetterQueue.push(s.beginFailover(now, e))
 			s.recount(e)
 		case e.canDropBody(): // An evicted event loses its body first.
@@ -78,13 +78,13 @@ func (s *scheduler) carryOut(now time.Time, r room, p plan) (toReduce []*entry, 
 	return toReduce, len(chosen) > 0
 }
 
-// hasToMakeRoom reports whether the plan for the spool needs the events of a shelf.
-func (s *scheduler) hasToMakeRoom(now time.Time, key shelfKey) bool {
-	return s.spoolPlan.share > 0 && s.remediesFor(now, key.class())[s.spoolPlan.remedy]
+// needsGroup reports whether the plan for the spool needs the events of a shelf.
+func (s *scheduler) needsGroup(now time.Time, key groupKey) bool {
+	return s.spoolPlan.share > 0 && s.stepsFor(now, key.class())[s.spoolPlan.step]
 }
 
-// reduceForRoom builds the smaller form of an event that makeRoom has returned.
-func (e *entry) reduceForRoom(builder *event.Builder) *event.Event {
+// reduceForOverload builds the smaller form of an event that relieveOverload has returned.
+func (e *entry) reduceForOverload(builder *event.Builder) *event.Event {
 	if builder.IsLarge(e.event) {
 		return builder.Shorten(e.event, event.OmittedMemory)
 	}
@@ -96,7 +96,7 @@ func (s *scheduler) finishReduction(e *entry, reduced *event.Event) {
 		e.attempt, e.progress = attempt{}, progress{}
 	}
 	if !e.restoredAt.IsZero() {
-		s.spoolSteps++ // A round of the spooler since makeRoom has not seen the event.
+		s.spoolSteps++ // A round of the spooler since relieveOverload has not seen the event.
 	}
 	s.replaceWithReduced(e, reduced)
 	s.putBack(e)
@@ -104,10 +104,10 @@ func (s *scheduler) finishReduction(e *entry, reduced *event.Event) {
 
 // backlog implements Sender.Backlog.
 func (s *scheduler) backlog(now time.Time) (backlog float64) {
-	hasMoreRefused := s.limiter.Backlog() > memory.FullBacklog && s.evictRefused()
-	for _, r := range [...]room{roomBuffer, roomSpool} {
+	hasMoreDenied := s.limiter.Backlog() > memory.FullBacklog && s.evictDenied()
+	for _, r := range [...]store{storeBuffer, storeSpool} {
 		share, _ := s.fill(r)
-		if (r == roomBuffer && hasMoreRefused) || !s.planFor(now, r).sheds {
+		if (r == storeBuffer && hasMoreDenied) || !s.planFor(now, r).sheds {
 			share = min(share, memory.FullBacklog)
 		}
 		backlog = max(backlog, share)
@@ -121,9 +121,9 @@ func (s *scheduler) expireFailing(now time.Time) {
 		return
 	}
 	s.ageCheckedAt = now
-	isTooOld := func(e *entry) bool { return e.age(now) >= maxFailingAge && s.isEvictable(e.laneKey(), e.retries) }
+	isTooOld := func(e *entry) bool { return e.age(now) >= maxFailingAge && s.isEvictable(e.eventType(), e.retries) }
 	for _, e := range s.sinkQueue.lists().removeMatching(isTooOld) {
-		s.giveUp(now, e, event.LostRetries)
+		s.stopRetrying(now, e, event.LostRetries)
 	}
 }
 

@@ -97,10 +97,10 @@ func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 		failing := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 		failing.reservation, failing.retries.hasFailed = s.limiter.Reserve(int64(size)), true
 		for range 2 {
-			s.shelve(failing.shelfKey(), storedSegment{Segment: new(spool.Segment)})
+			s.addSegment(failing.groupKey(), storedSegment{Segment: new(spool.Segment)})
 		}
 		choice, _ := s.chooseSegment(now)
-		s.unshelve(choice)
+		s.removeSegment(choice)
 		s.restore(now, failing, choice)
 		s.updateSpoolStats(spool.Stats{Unread: 1})
 
@@ -121,13 +121,13 @@ func TestSpoolShowsOneStepBeforeTheNext(t *testing.T) {
 	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
 	e := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
-	s.shelve(e.shelfKey(), storedSegment{Segment: new(spool.Segment)})
-	s.shelves[0].diskBytes = s.stats.SpoolLimit * 45 / 100
-	s.restore(now, e, s.shelves[0].oldest())
+	s.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
+	s.groups[0].diskBytes = s.stats.SpoolLimit * 45 / 100
+	s.restore(now, e, s.groups[0].oldest())
 
 	for range 3 {
-		for _, e := range s.makeRoom(now) {
-			s.finishReduction(e, e.reduceForRoom(s.builder))
+		for _, e := range s.relieveOverload(now) {
+			s.finishReduction(e, e.reduceForOverload(s.builder))
 		}
 	}
 	if e.dataBytes() > 0 || e.state != statePending {

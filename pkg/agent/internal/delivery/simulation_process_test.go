@@ -71,7 +71,7 @@ type process struct {
 
 // connect replaces the network and the jitter.
 func connect(s *Sender, sink, deadLetterSink senderFunc, random func() float64) {
-	s.scheduler.sinkQueue.client, s.scheduler.refusedQueue.client = sink, sink
+	s.scheduler.sinkQueue.client, s.scheduler.deniedQueue.client = sink, sink
 	s.scheduler.deadLetterQueue.client = deadLetterSink
 	s.scheduler.random = random
 }

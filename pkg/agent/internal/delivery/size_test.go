@@ -29,7 +29,7 @@ func TestLargeDeadLetterIsWholeUnlessItsSizeIsRefused(t *testing.T) {
 		s, now := newDeadLetterScheduler(), simulationStart
 		e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
 		s.finishAttempt(now, s.startAttempt(now), sendResult{status: status})
-		if e.state != want || (e.size.reduceTo == formWhole) != (want == stateDeadLetter) {
+		if e.state != want || (e.size.reduceTo == formComplete) != (want == stateDeadLetter) {
 			t.Errorf("status %d: got the state %q and the form %q, want the state %q", status, e.state, e.size.reduceTo, want)
 		}
 	}
@@ -41,17 +41,17 @@ func TestRefusedLargeBodyStaysUntilItsFinalAttempt(t *testing.T) {
 	refusal := sendResult{status: http.StatusForbidden}
 	e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
 	s.finishAttempt(now, s.startAttempt(now), refusal)
-	if e.state != stateRefused || e.size.reduceTo != formWhole {
+	if e.state != stateDenied || e.size.reduceTo != formComplete {
 		t.Fatalf("got the state %q and the form %q, want the event to wait whole", e.state, e.size.reduceTo)
 	}
 
 	now = now.Add(tickInterval)
 	addEvent(s, now, cloudevent.TypeResponse, 1)
 	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusAccepted})
-	for _, want := range []state{statePending, stateRefused, stateReleased} {
+	for _, want := range []state{statePending, stateDenied, stateReleased} {
 		now = now.Add(2 * policySpreadDelay)
 		s.expire(now)
-		if s.startAttempt(now).size.reduceTo != formWhole {
+		if s.startAttempt(now).size.reduceTo != formComplete {
 			s.applyReduction(now, e, e.render(e.size.reduceTo))
 		}
 		if s.finishAttempt(now, e, refusal); e.state != want {
@@ -71,7 +71,7 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 	s.shutdown.startedAt = now
 	now = now.Add(shutdownFailoverDelay)
 	s.sinkQueue.breaker.cooldownUntil = now.Add(maxCooldown)
-	for s.startAttempt(now) == e && e.size.reduceTo != formWhole && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
+	for s.startAttempt(now) == e && e.size.reduceTo != formComplete && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
 	}
 	if !e.isInFlight() || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
 		t.Errorf("got the state %q and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
@@ -83,9 +83,9 @@ func TestServerErrorsAreNoSizeLimit(t *testing.T) {
 	for _, status := range []int{http.StatusInternalServerError, http.StatusBadGateway, http.StatusGatewayTimeout} {
 		s, now := newDefaultScheduler(), simulationStart
 		large, failures := addEvent(s, now, cloudevent.TypeRequest, 2<<20), 0
-		for ; now.Sub(simulationStart) < 5*time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
+		for ; now.Sub(simulationStart) < 5*time.Minute && large.size.reduceTo == formComplete; now = now.Add(time.Second) {
 			addEvent(s, now, cloudevent.TypeRequest, 1)
-			for e := s.startAttempt(now); e != nil && large.size.reduceTo == formWhole; e = s.startAttempt(now) {
+			for e := s.startAttempt(now); e != nil && large.size.reduceTo == formComplete; e = s.startAttempt(now) {
 				result := sendResult{status: http.StatusAccepted}
 				if e == large {
 					result.status = status
@@ -94,7 +94,7 @@ func TestServerErrorsAreNoSizeLimit(t *testing.T) {
 				s.finishAttempt(now, e, result)
 			}
 		}
-		if large.size.reduceTo != formWhole || large.state != statePending || failures < 5 {
+		if large.size.reduceTo != formComplete || large.state != statePending || failures < 5 {
 			t.Errorf("status %d: got form %d and state %s after %d failures, want the complete event to be retried",
 				status, large.size.reduceTo, large.state, failures)
 		}
@@ -109,29 +109,29 @@ func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 		leave func(*scheduler, *entry)
 		want  form
 	}{
-		"it waits":           {(*scheduler).putBack, formWhole},
+		"it waits":           {(*scheduler).putBack, formComplete},
 		"it is lost":         {func(s *scheduler, e *entry) { s.markLost(e, event.LostRetries) }, formShortened},
 		"it has failed over": {failOver, formShortened},
 		"it is a dead letter": {func(s *scheduler, e *entry) {
 			e.state = stateDeadLetter
 			s.markDelivered(e.failedAt, e)
-		}, formWhole},
+		}, formComplete},
 	} {
 		s, now := newDefaultScheduler(), simulationStart
 		unavailable := sendResult{status: http.StatusServiceUnavailable}
 		small := addEvent(s, now, cloudevent.TypeRequest, 1)
 		s.finishAttempt(now, s.startAttempt(now), unavailable)
-		test.leave(s, popFront(&small.attempt.lane.retryEntries))
+		test.leave(s, popFront(&small.attempt.typeQueue.retryEntries))
 
 		large := addEvent(s, now, cloudevent.TypeRequest, 2<<20)
 		addEvent(s, now, cloudevent.TypeReport, 1)
-		for ; now.Sub(simulationStart) < time.Minute && large.size.reduceTo == formWhole; now = now.Add(time.Second) {
+		for ; now.Sub(simulationStart) < time.Minute && large.size.reduceTo == formComplete; now = now.Add(time.Second) {
 			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
 				result := unavailable
 				if e.kind().IsStatus {
 					result.status = http.StatusAccepted
 				}
-				if s.finishAttempt(now.Add(time.Millisecond), e, result); large.size.reduceTo != formWhole {
+				if s.finishAttempt(now.Add(time.Millisecond), e, result); large.size.reduceTo != formComplete {
 					break
 				}
 			}

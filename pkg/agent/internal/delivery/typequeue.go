@@ -28,10 +28,10 @@ const (
 	minRecoveryInterval = 30 * time.Second
 )
 
-// laneKey is the type of an event. A Trigger selects by type, so events tend to fail by type.
-type laneKey = string
+// eventType is the type of an event. A Trigger selects by type, so events tend to fail by type.
+type eventType = string
 
-func (e *entry) laneKey() laneKey {
+func (e *entry) eventType() eventType {
 	return e.event.Type()
 }
 
@@ -40,8 +40,8 @@ func (e *entry) laneKey() laneKey {
 // After minFailuresToTrip consecutive failures, a lane is failing. Its events still get their first attempts, because
 // a Broker that fails an event may have delivered it to all subscribers but one. Its retries would only be duplicates
 // for those subscribers, so they are throttled to one probe at a time, until the lane delivers an event.
-type lane struct {
-	key laneKey
+type typeQueue struct {
+	key eventType
 
 	// newEntries have not been attempted at this destination, from oldest to newest. Neither have restoredEntries, which
 	// come from the spool.
@@ -89,64 +89,64 @@ type lane struct {
 	nextFallbackAt time.Time
 }
 
-func (l *lane) isFailing() bool {
-	return !l.failingSince.IsZero()
+func (tq *typeQueue) isFailing() bool {
+	return !tq.failingSince.IsZero()
 }
 
 // hangAge returns the age at which an attempt counts as hanging. A sink that is only slow keeps answering, and the age
 // follows its latency.
-func (l *lane) hangAge(now time.Time) time.Duration {
-	age := toleratedLatencyRatio * l.latency
-	if now.Sub(l.acceptedAt) > age {
+func (tq *typeQueue) hangAge(now time.Time) time.Duration {
+	age := toleratedLatencyRatio * tq.latency
+	if now.Sub(tq.acceptedAt) > age {
 		return minHangAge
 	}
 	return max(age, minHangAge)
 }
 
-func (l *lane) lists() entryLists {
-	return entryLists{&l.retryEntries, &l.restoredEntries, &l.newEntries}
+func (tq *typeQueue) lists() entryLists {
+	return entryLists{&tq.retryEntries, &tq.restoredEntries, &tq.newEntries}
 }
 
 // countDue returns how many retries are due at a time.
-func (l *lane) countDue(at time.Time) int {
-	return sort.Search(len(l.retryEntries), func(i int) bool { return l.retryEntries[i].notBefore.After(at) })
+func (tq *typeQueue) countDue(at time.Time) int {
+	return sort.Search(len(tq.retryEntries), func(i int) bool { return tq.retryEntries[i].notBefore.After(at) })
 }
 
 // addRetry adds an event behind all that are due at the same time or earlier.
-func (l *lane) addRetry(e *entry) {
-	l.retryEntries = slices.Insert(l.retryEntries, l.countDue(e.notBefore), e)
+func (tq *typeQueue) addRetry(e *entry) {
+	tq.retryEntries = slices.Insert(tq.retryEntries, tq.countDue(e.notBefore), e)
 }
 
 // pop removes the next event. There must be one that has had no attempt, or hasRetry must be true.
 //
 // New events alternate with the others. They are sent oldest first, but with a backlog every second pop returns the
 // newest one, for which skipsBacklog is true.
-func (l *lane) pop(now time.Time, hasRetry bool) (e *entry, skipsBacklog bool) {
-	l.prefersNew = !l.prefersNew
-	prefersOld := len(l.newEntries) == 0 || !l.prefersNew
+func (tq *typeQueue) pop(now time.Time, hasRetry bool) (e *entry, skipsBacklog bool) {
+	tq.prefersNew = !tq.prefersNew
+	prefersOld := len(tq.newEntries) == 0 || !tq.prefersNew
 	switch {
-	case prefersOld && len(l.restoredEntries) > 0:
-		return popFront(&l.restoredEntries), false
+	case prefersOld && len(tq.restoredEntries) > 0:
+		return popFront(&tq.restoredEntries), false
 	case prefersOld && hasRetry:
-		return popFront(&l.retryEntries), false
-	case l.prefersNew && now.Sub(l.newEntries[0].enqueuedAt) > backlogAge:
-		return popBack(&l.newEntries), true
+		return popFront(&tq.retryEntries), false
+	case tq.prefersNew && now.Sub(tq.newEntries[0].enqueuedAt) > backlogAge:
+		return popBack(&tq.newEntries), true
 	default:
-		return popFront(&l.newEntries), false
+		return popFront(&tq.newEntries), false
 	}
 }
 
 // advance makes one of the retries the next.
-func (l *lane) advance(e *entry) {
-	e.notBefore = l.retryEntries[0].notBefore
-	moveToFront(l.retryEntries, slices.Index(l.retryEntries, e))
+func (tq *typeQueue) advance(e *entry) {
+	e.notBefore = tq.retryEntries[0].notBefore
+	moveToFront(tq.retryEntries, slices.Index(tq.retryEntries, e))
 }
 
 // popPartner removes and returns a recent event of the given exchange, or returns nil.
-func (l *lane) popPartner(correlationID string) *entry {
-	for i := max(len(l.newEntries)-partnerDistance, 0); i < len(l.newEntries); i++ {
-		if e := l.newEntries[i]; event.CorrelationID(e.event) == correlationID {
-			l.newEntries = slices.Delete(l.newEntries, i, i+1)
+func (tq *typeQueue) popPartner(correlationID string) *entry {
+	for i := max(len(tq.newEntries)-partnerDistance, 0); i < len(tq.newEntries); i++ {
+		if e := tq.newEntries[i]; event.CorrelationID(e.event) == correlationID {
+			tq.newEntries = slices.Delete(tq.newEntries, i, i+1)
 			return e
 		}
 	}
@@ -154,48 +154,48 @@ func (l *lane) popPartner(correlationID string) *entry {
 }
 
 // scheduleProbe sets the time of the next probe. The cooldown grows with the time that the lane has been failing.
-func (l *lane) scheduleProbe(now time.Time, jitter float64) {
+func (tq *typeQueue) scheduleProbe(now time.Time, jitter float64) {
 	cooldown := maxCooldown
-	if l.isFailing() {
-		cooldown = min(max(now.Sub(l.failingSince), initialCooldown), maxCooldown)
+	if tq.isFailing() {
+		cooldown = min(max(now.Sub(tq.failingSince), initialCooldown), maxCooldown)
 	}
-	l.nextProbeAt = now.Add(withJitter(cooldown, jitter))
+	tq.nextProbeAt = now.Add(withJitter(cooldown, jitter))
 }
 
 // recordFailure records that the attempt of e has failed, and may throttle the lane.
-func (l *lane) recordFailure(now time.Time, e *entry, jitter float64) {
-	l.consecutiveFailures++
-	if e.attempt.othersAcceptedAt.After(l.othersAcceptedAt) {
-		l.othersAcceptedAt = e.attempt.othersAcceptedAt
-		if l.isFailing() && l.othersAcceptedAt.After(l.failingSince) {
-			l.isolatedFailures++
+func (tq *typeQueue) recordFailure(now time.Time, e *entry, jitter float64) {
+	tq.consecutiveFailures++
+	if e.attempt.othersAcceptedAt.After(tq.othersAcceptedAt) {
+		tq.othersAcceptedAt = e.attempt.othersAcceptedAt
+		if tq.isFailing() && tq.othersAcceptedAt.After(tq.failingSince) {
+			tq.isolatedFailures++
 		}
 	}
 	// Right after a delivery, the destination is more likely to be overloaded.
-	isStillAccepting := now.Sub(l.acceptedAt) < min(toleratedLatencyRatio*l.latency, minFailingDuration)
-	if l.consecutiveFailures >= minFailuresToTrip && !isStillAccepting {
-		l.throttle(now, jitter)
+	isStillAccepting := now.Sub(tq.acceptedAt) < min(toleratedLatencyRatio*tq.latency, minFailingDuration)
+	if tq.consecutiveFailures >= minFailuresToTrip && !isStillAccepting {
+		tq.throttle(now, jitter)
 	}
 }
 
-func (l *lane) throttle(now time.Time, jitter float64) {
-	if !l.isFailing() {
-		l.failingSince = now
-		l.scheduleProbe(now, jitter)
+func (tq *typeQueue) throttle(now time.Time, jitter float64) {
+	if !tq.isFailing() {
+		tq.failingSince = now
+		tq.scheduleProbe(now, jitter)
 	}
 }
 
-func (l *lane) unthrottle() {
-	l.consecutiveFailures, l.isolatedFailures, l.failingSince = 0, 0, time.Time{}
+func (tq *typeQueue) unthrottle() {
+	tq.consecutiveFailures, tq.isolatedFailures, tq.failingSince = 0, 0, time.Time{}
 }
 
 // recordAcceptance records that the attempt of e has delivered it.
-func (l *lane) recordAcceptance(now time.Time, e *entry) {
+func (tq *typeQueue) recordAcceptance(now time.Time, e *entry) {
 	latency := now.Sub(e.attempt.startedAt)
-	if l.acceptedAt.IsZero() {
-		l.latency = latency
+	if tq.acceptedAt.IsZero() {
+		tq.latency = latency
 	}
-	l.latency = (latencySmoothing*l.latency + latency) / (latencySmoothing + 1)
-	l.acceptedAt = now
-	l.lastDeliveredAttemptAt = later(l.lastDeliveredAttemptAt, e.attempt.startedAt)
+	tq.latency = (latencySmoothing*tq.latency + latency) / (latencySmoothing + 1)
+	tq.acceptedAt = now
+	tq.lastDeliveredAttemptAt = later(tq.lastDeliveredAttemptAt, e.attempt.startedAt)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-func TestPlanRoom(t *testing.T) {
-	type shares = [remedyCount]float64
+func TestPlanOverload(t *testing.T) {
+	type shares = [stepCount]float64
 	for name, test := range map[string]struct {
 		occupancy
 		want plan
@@ -59,7 +59,7 @@ func TestPlanRoom(t *testing.T) {
 		},
 		"the remedies do not keep up": {occupancy{backlog: .91, eligible: shares{failOver: .9}}, plan{failOver, .13, true}},
 	} {
-		got := planRoom(test.occupancy)
+		got := planOverload(test.occupancy)
 		if got.share = float64(int(got.share*100+.5)) / 100; got != test.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
 		}
@@ -97,7 +97,7 @@ func checkTotals(t *testing.T, s *scheduler) {
 }
 
 // The buffer is filled with one usage event and with requests, which all get one answer.
-func TestWhatAFullBufferGivesUp(t *testing.T) {
+func TestWhatAFullBufferDrops(t *testing.T) {
 	withDeadLetterSink := agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}
 	withRetry := agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}, Retry: new(10)}
 	const kserveRequest = cloudevent.KServeTypePrefix + cloudevent.KindRequest
@@ -136,9 +136,9 @@ func TestWhatAFullBufferGivesUp(t *testing.T) {
 		}
 		for range 10 {
 			now = now.Add(tickInterval)
-			for batch := s.makeRoom(now); len(batch) > 0; batch = s.makeRoom(now) {
+			for batch := s.relieveOverload(now); len(batch) > 0; batch = s.relieveOverload(now) {
 				for _, e := range batch {
-					s.finishReduction(e, e.reduceForRoom(s.builder))
+					s.finishReduction(e, e.reduceForOverload(s.builder))
 				}
 			}
 			s.expire(now)
@@ -153,7 +153,7 @@ func TestWhatAFullBufferGivesUp(t *testing.T) {
 }
 
 // A dead letter sink that hangs seems to work at first, and all bodies wait for it.
-func TestWaitingDeadLettersMakeRoomForTheBill(t *testing.T) {
+func TestWaitingDeadLettersFreeMemoryForUsageEvents(t *testing.T) {
 	s, now := newDeadLetterScheduler(), simulationStart
 	s.limiter.SetLimit(4 << 20)
 	for s.limiter.Backlog() < 0.98 {
@@ -164,8 +164,8 @@ func TestWaitingDeadLettersMakeRoomForTheBill(t *testing.T) {
 	now = now.Add(minHangAge)
 	s.expire(now)
 	addReserved(s, now, cloudevent.TypeUsage, 100)
-	for _, e := range s.makeRoom(now) {
-		s.finishReduction(e, e.reduceForRoom(s.builder))
+	for _, e := range s.relieveOverload(now) {
+		s.finishReduction(e, e.reduceForOverload(s.builder))
 	}
 	if backlog := s.limiter.Backlog(); backlog > memory.CriticalBacklog || len(s.stats.Lost) > 0 {
 		t.Errorf("got a backlog of %.2f and the losses %v, want room for usage events", backlog, s.stats.Lost)
@@ -183,27 +183,27 @@ func TestDeadLettersKeepTheirBodiesWhileTheirSinkWorks(t *testing.T) {
 	for s.limiter.Backlog() < 0.98 {
 		addReserved(s, now, cloudevent.TypeRequest, 20_000)
 	}
-	if got := s.makeRoom(now); len(got) == 0 || slices.Contains(got, deadLetter) {
+	if got := s.relieveOverload(now); len(got) == 0 || slices.Contains(got, deadLetter) {
 		t.Errorf("%d events lose their bodies, and the dead letter: %t; want only others", len(got), slices.Contains(got, deadLetter))
 	}
 }
 
 // Bodies are removed outside the lock, and a round of the spooler in that time frees nothing on disk.
-func TestSpoolFreesTheSameRoomOnce(t *testing.T) {
+func TestSpoolFreesTheSameSpaceOnce(t *testing.T) {
 	const size = 400_000
 	s, now := newDefaultScheduler(), simulationStart
 	s.stats.SpoolLimit = 2 << 20
 	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
 	e := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
-	s.shelve(e.shelfKey(), storedSegment{Segment: new(spool.Segment)})
-	s.shelves[0].diskBytes = s.stats.SpoolLimit * 45 / 100
-	s.restore(now, e, s.shelves[0].oldest())
+	s.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
+	s.groups[0].diskBytes = s.stats.SpoolLimit * 45 / 100
+	s.restore(now, e, s.groups[0].oldest())
 
 	for range 3 {
-		for _, e := range s.makeRoom(now) {
+		for _, e := range s.relieveOverload(now) {
 			s.settledSpoolSteps = s.spoolSteps
-			s.finishReduction(e, e.reduceForRoom(s.builder))
+			s.finishReduction(e, e.reduceForOverload(s.builder))
 		}
 	}
 	if e.dataBytes() > 0 || len(s.stats.Lost) > 0 {
@@ -211,7 +211,7 @@ func TestSpoolFreesTheSameRoomOnce(t *testing.T) {
 	}
 }
 
-func TestEmptyTotalsAreDroppedWhileThereIsRoom(t *testing.T) {
+func TestEmptyTotalsAreDroppedWithoutOverload(t *testing.T) {
 	s, now := newDefaultScheduler(), simulationStart
 	addReserved(s, now, cloudevent.TypeRequest, 100)
 	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusAccepted})
@@ -233,7 +233,7 @@ func BenchmarkCrowdedTick(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		s.makeRoom(now)
+		s.relieveOverload(now)
 		s.expire(now)
 	}
 }

@@ -8,16 +8,16 @@ package delivery
 import "github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 
 // remedy is a way to make room. The values are in the order in which they apply.
-type remedy int
+type step int
 
 const (
-	failOver remedy = iota
+	failOver step = iota
 	failOverUsage
 	shortenLargeBody
 	dropFailingBody
 	evictFailingEvent
 	dropAnyBody
-	remedyCount
+	stepCount
 )
 
 // occupancy says what fills a room, in shares of it.
@@ -27,27 +27,27 @@ type occupancy struct {
 	// for which that is in doubt, because an attempt hangs.
 	leaving, stalled float64
 	// eligible is held by the events to which a remedy can be applied.
-	eligible [remedyCount]float64
+	eligible [stepCount]float64
 }
 
 // plan is the next step for a room: the remedy is to free share, oldest event first. If that is 0, there is none.
 type plan struct {
-	remedy remedy
-	share  float64
+	step  step
+	share float64
 	// sheds is true if new exchanges are to be shed.
 	sheds bool
 }
 
-// planRoom decides what a room gives up. docs/reference/delivery.md prints its list. A step changes what the later
+// planOverload decides what a room gives up. docs/reference/delivery.md prints its list. A step changes what the later
 // ones may take, so a plan has only the first that can free anything.
-func planRoom(o occupancy) (p plan) {
+func planOverload(o occupancy) (p plan) {
 	excess := o.backlog - o.leaving - memory.FullBacklog
 	var available float64
-	consider := func(r remedy, excess, allowance float64) {
+	consider := func(r step, excess, allowance float64) {
 		share := max(min(o.eligible[r], allowance), 0)
 		available += share
 		if p.share == 0 && share > 0 && excess > 0 {
-			p.remedy, p.share = r, min(share, excess+memory.StepMarginBacklog)
+			p.step, p.share = r, min(share, excess+memory.StepMarginBacklog)
 		}
 	}
 

@@ -35,8 +35,8 @@ const (
 //
 // An idle model produces no later event, so the refused events also take turns to probe the sink. They have their own
 // queue, circuit breaker and spool segments, so that they delay no other event.
-type refusals struct {
-	// entries is ordered by refusedAt.
+type denials struct {
+	// entries is ordered by deniedAt.
 	entries []*entry
 	// acceptances are those of the last policySpreadDelay, oldest first, and at most one for each tickInterval.
 	acceptances []acceptance
@@ -48,8 +48,8 @@ type refusals struct {
 	// isSelective is true if the sink seems to exclude some events on purpose, because it has accepted one event after
 	// refusing another. It is cleared when the sink accepts an event that it had refused, or accepts any event more
 	// than maxWrongPolicy after its last 403.
-	isSelective   bool
-	lastRefusalAt time.Time
+	isSelective  bool
+	lastDenialAt time.Time
 
 	nextProbeAt time.Time
 	probeCount  int
@@ -63,19 +63,19 @@ type acceptance struct {
 }
 
 // recordRefusal records a 403 for e.
-func (s *scheduler) recordRefusal(now time.Time, e *entry) {
-	if !e.wasRefused() {
-		e.refusedAt = now
+func (s *scheduler) recordDenial(now time.Time, e *entry) {
+	if !e.wasDenied() {
+		e.deniedAt = now
 		if !e.kind().IsStatus {
-			s.inMemoryRefused++
+			s.inMemoryDenied++
 		}
 	}
 	if s.sinkQueue.policy.countAllFailures {
 		e.retries.failureCount++
 	}
 
-	r := &s.refusals
-	r.lastRefusalAt = now
+	r := &s.denials
+	r.lastDenialAt = now
 	if e.state == stateFinalAttempt {
 		r.isSelective = true
 	} else if r.since.IsZero() {
@@ -85,13 +85,13 @@ func (s *scheduler) recordRefusal(now time.Time, e *entry) {
 }
 
 // recordAcceptance records that the sink has accepted e.
-func (r *refusals) recordAcceptance(now time.Time, e *entry) {
+func (r *denials) recordAcceptance(now time.Time, e *entry) {
 	// An attempt that overlaps the refusal may have arrived before the policy changed.
 	if !r.since.IsZero() && e.attempt.startedAt.After(r.since) {
 		r.since = time.Time{}
 		r.isSelective = true
 	}
-	if e.wasRefused() || now.Sub(r.lastRefusalAt) > maxWrongPolicy {
+	if e.wasDenied() || now.Sub(r.lastDenialAt) > maxWrongPolicy {
 		r.isSelective = false
 	}
 
@@ -103,21 +103,21 @@ func (r *refusals) recordAcceptance(now time.Time, e *entry) {
 	latest.attemptedAt = later(latest.attemptedAt, e.attempt.startedAt)
 }
 
-func (r *refusals) add(e *entry) {
-	e.state = stateRefused
-	index := sort.Search(len(r.entries), func(i int) bool { return r.entries[i].refusedAt.After(e.refusedAt) })
+func (r *denials) add(e *entry) {
+	e.state = stateDenied
+	index := sort.Search(len(r.entries), func(i int) bool { return r.entries[i].deniedAt.After(e.deniedAt) })
 	r.entries = slices.Insert(r.entries, index, e)
 }
 
 // takeDue removes and returns the events that are due for their final attempt, and one more if a probe is due.
-func (r *refusals) takeDue(now time.Time) []*entry {
+func (r *denials) takeDue(now time.Time) []*entry {
 	for len(r.acceptances) > 0 && !now.Before(r.acceptances[0].finalAt) {
 		r.finalBefore = later(r.finalBefore, r.acceptances[0].attemptedAt)
 		r.acceptances = r.acceptances[1:]
 	}
 
 	var due []*entry
-	for len(r.entries) > 0 && r.entries[0].refusedAt.Before(r.finalBefore) {
+	for len(r.entries) > 0 && r.entries[0].deniedAt.Before(r.finalBefore) {
 		e := popFront(&r.entries)
 		e.state = stateFinalAttempt
 		due = append(due, e)
@@ -135,7 +135,7 @@ func (r *refusals) takeDue(now time.Time) []*entry {
 }
 
 // duration returns for how long the sink has refused everything, or 0.
-func (r *refusals) duration(now time.Time) time.Duration {
+func (r *denials) duration(now time.Time) time.Duration {
 	if r.since.IsZero() {
 		return 0
 	}
@@ -149,31 +149,31 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// expireRefusals queues the refused events that are due.
-func (s *scheduler) expireRefusals(now time.Time) {
+// expireDenials queues the refused events that are due.
+func (s *scheduler) expireDenials(now time.Time) {
 	if s.hasDeadLetterSink {
 		// Events that were refused before the dead letter sink was added need not wait any longer.
-		s.refusals.finalBefore = now
+		s.denials.finalBefore = now
 	}
-	for _, e := range s.refusals.takeDue(now) {
+	for _, e := range s.denials.takeDue(now) {
 		e.retries.hasFailed = false
-		s.refusedQueue.push(e)
+		s.deniedQueue.push(e)
 	}
 }
 
-// refusedLists returns the lists in which refused events wait.
-func (s *scheduler) refusedLists() entryLists {
-	return append(entryLists{&s.refusals.entries}, s.refusedQueue.lists()...)
+// deniedLists returns the lists in which refused events wait.
+func (s *scheduler) deniedLists() entryLists {
+	return append(entryLists{&s.denials.entries}, s.deniedQueue.lists()...)
 }
 
-// evictRefused loses refused events, oldest first, until the memory is no longer full. It reports whether more could
+// evictDenied loses refused events, oldest first, until the memory is no longer full. It reports whether more could
 // be evicted.
-func (s *scheduler) evictRefused() (hasMore bool) {
+func (s *scheduler) evictDenied() (hasMore bool) {
 	maxBacklog := memory.CriticalBacklog // If the sink refuses every event, its policy may be wrong, and be corrected.
-	if s.refusals.isSelective {
+	if s.denials.isSelective {
 		maxBacklog = memory.FullBacklog
 	}
-	for _, list := range s.refusedLists() {
+	for _, list := range s.deniedLists() {
 		for len(*list) > 0 && s.limiter.Backlog() > maxBacklog {
 			s.markLost(popFront(list), event.LostRejected)
 		}
