@@ -9,9 +9,6 @@ import (
 	"slices"
 	"sort"
 	"time"
-
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
 const (
@@ -60,28 +57,6 @@ type denials struct {
 type acceptance struct {
 	attemptedAt time.Time
 	finalAt     time.Time
-}
-
-// recordRefusal records a 403 for e.
-func (s *scheduler) recordDenial(now time.Time, e *entry) {
-	if !e.wasDenied() {
-		e.deniedAt = now
-		if !e.kind().IsStatus {
-			s.inMemoryDenied++
-		}
-	}
-	if s.sinkQueue.policy.countAllFailures {
-		e.retries.failureCount++
-	}
-
-	r := &s.denials
-	r.lastDenialAt = now
-	if e.state == stateFinalAttempt {
-		r.isSelective = true
-	} else if r.since.IsZero() {
-		r.since = now
-		r.nextProbeAt = now.Add(initialCooldown)
-	}
 }
 
 // recordAcceptance records that the sink has accepted e.
@@ -147,37 +122,4 @@ func later(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// expireDenials queues the refused events that are due.
-func (s *scheduler) expireDenials(now time.Time) {
-	if s.hasDeadLetterSink {
-		// Events that were refused before the dead letter sink was added need not wait any longer.
-		s.denials.finalBefore = now
-	}
-	for _, e := range s.denials.takeDue(now) {
-		e.retries.hasFailed = false
-		s.deniedQueue.push(e)
-	}
-}
-
-// deniedLists returns the lists in which refused events wait.
-func (s *scheduler) deniedLists() entryLists {
-	return append(entryLists{&s.denials.entries}, s.deniedQueue.lists()...)
-}
-
-// evictDenied loses refused events, oldest first, until the memory is no longer full. It reports whether more could
-// be evicted.
-func (s *scheduler) evictDenied() (hasMore bool) {
-	maxBacklog := memory.CriticalBacklog // If the sink refuses every event, its policy may be wrong, and be corrected.
-	if s.denials.isSelective {
-		maxBacklog = memory.FullBacklog
-	}
-	for _, list := range s.deniedLists() {
-		for len(*list) > 0 && s.limiter.Backlog() > maxBacklog {
-			s.markLost(popFront(list), event.LostRejected)
-		}
-		hasMore = hasMore || len(*list) > 0
-	}
-	return hasMore
 }
