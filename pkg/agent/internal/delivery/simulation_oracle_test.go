@@ -524,8 +524,9 @@ func (o *oracle) reachDeadline(e *offer) time.Duration {
 	deadline := postpone(e.at, e.at+patience, o.documentedWaits(e.kind))
 	meetsOutage := overlapping(o.outages, e.at, deadline) >= 0 || (e.isPartitioned && o.partition.overlaps(e.at, deadline))
 	savesRetries := o.retry != nil && !o.hasDeadLetterSink
-	// While it has to wait, it may be dropped from a full buffer, or at the shutdown.
-	mayBeDropped := o.fullAt <= deadline || (deadline > e.at+patience+time.Second && deadline > o.shutdownAt)
+	// While it waits for its first attempt, it may be dropped from a full buffer, or at the shutdown.
+	mayWaitInFullBuffer := !o.isSteady && o.fullAt <= deadline
+	mayBeDropped := mayWaitInFullBuffer || (deadline > e.at+patience+time.Second && deadline > o.shutdownAt)
 	if meetsOutage || savesRetries || mayBeDropped {
 		return forGood
 	}
