@@ -58,7 +58,7 @@ func TestBacklogIsVisible(t *testing.T) {
 				core, logs := observer.New(zap.WarnLevel)
 				limiter := memory.NewLimiter(32 << 20)
 				sender := New(config, limiter, zap.New(core))
-				sender.scheduler.sinkQueue.client, sender.scheduler.deniedQueue.client = test.sink, test.sink
+				sender.scheduler.queues.sink.client, sender.scheduler.queues.denied.client = test.sink, test.sink
 				go sender.Run(t.Context())
 				t.Cleanup(func() { time.Sleep(time.Minute) }) // The attempts in flight must end.
 

@@ -35,7 +35,7 @@ func newClient(destination agentconfig.Destination, config Config, tokenFile str
 
 	sinkURL, err := agentconfig.ParseURL(destination.URL)
 	if err != nil {
-		// Every attempt fails as retryable, so events stay queued until the settings have a valid URL.
+		// Every attempt fails as retryable, so events remain queued until the settings have a valid URL.
 		return senderFunc(func(context.Context, *event.Event) protocol.Result {
 			return fmt.Errorf("%w: parse its URL: %w", errNoConnection, err)
 		})

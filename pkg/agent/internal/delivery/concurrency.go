@@ -16,7 +16,7 @@ const (
 	baseConcurrency = 64
 	// maxConcurrency is the hard limit on concurrent attempts to one destination.
 	maxConcurrency = 1024
-	// maxEventsPerSecond is more than an agent produces. By Little's law, it bounds the concurrency that is useful
+	// maxEventsPerSecond is more than a sidecar produces. By Little's law, it bounds the concurrency that is useful
 	// at a given latency.
 	maxEventsPerSecond = 10_000
 
@@ -42,7 +42,7 @@ const (
 	slowStartFactor      = 2
 	increaseFactor       = 1.25
 	decreaseFactor       = 2.0 / 3
-	// unchangedLatencyShare is the relative change in latency that counts as noise after the limit was lowered.
+	// unchangedLatencyShare is the relative change in latency that is treated as noise after the limit was lowered.
 	unchangedLatencyShare = 0.15
 )
 

@@ -35,8 +35,8 @@ func TestSpoolDoesNotDelayDeadLetters(t *testing.T) {
 		limiter := memory.NewLimiter(4 << 20)
 		delivery := agentconfig.Delivery{Retry: new(3), DeadLetterSink: &agentconfig.Destination{}}
 		sender := New(Config{Builder: newDefaultBuilder(), Delivery: delivery, SpoolDir: t.TempDir()}, limiter, zap.NewNop())
-		sender.scheduler.sinkQueue.client = fixedStatus(http.StatusServiceUnavailable)
-		sender.scheduler.deadLetterQueue.client = fixedStatus(http.StatusAccepted)
+		sender.scheduler.queues.sink.client = fixedStatus(http.StatusServiceUnavailable)
+		sender.scheduler.queues.deadLetter.client = fixedStatus(http.StatusAccepted)
 		go sender.Run(t.Context())
 		t.Cleanup(func() { time.Sleep(time.Second) }) // The attempts in flight must end.
 

@@ -6,14 +6,23 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"slices"
+	"iter"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
-// inFlightSet holds the events that have an attempt in flight. Unlike that of a map, its order is repeatable.
+// attemptBytes is the memory for the goroutine, the connection and the buffers of one attempt. It is reserved for each
+// attempt beyond baseConcurrency.
+const attemptBytes = 32 << 10
+
+// inFlightSet owns the events that have an attempt in flight, and the memory for those attempts.
 type inFlightSet struct {
+	limiter     *memory.Limiter
+	reservation *memory.Reservation
+	// maxConnections applies to each destination. maxAtSink is delivery.maxInFlight, or 0.
+	maxConnections, maxAtSink int
+	// entries is not a map, so that its order is repeatable.
 	entries []*entry
 }
 
@@ -22,53 +31,47 @@ func (f *inFlightSet) add(e *entry) {
 	e.inFlightPosition = len(f.entries)
 }
 
-func (f *inFlightSet) remove(e *entry) {
+// end ends the attempt of e, if it is in flight.
+func (f *inFlightSet) end(e *entry) {
+	if !e.isInFlight() {
+		return
+	}
 	if last := popBack(&f.entries); last != e {
 		f.entries[e.inFlightPosition-1], last.inFlightPosition = last, e.inFlightPosition
 	}
 	e.inFlightPosition = 0
+	e.attempt.end()
 }
 
-// attemptBytes is the memory for the goroutine, the connection and the buffers of one attempt. It is reserved for each
-// attempt beyond baseConcurrency.
-const attemptBytes = 32 << 10
-
-func (s *scheduler) affordableConcurrency() int {
-	affordableAttempts := baseConcurrency + s.limiter.Limit()/memory.AttemptsDivisor/attemptBytes
-	return min(int(min(affordableAttempts, maxConcurrency)), s.maxConnections)
+// and returns the events in flight, and then those that wait in q.
+func (f *inFlightSet) and(q *queue) iter.Seq[*entry] {
+	return append(entryLists{&f.entries}, q.lists()...).all()
 }
 
-// reserveForAttempts reserves the memory for count concurrent attempts, and reports whether it got all of it. It keeps
-// a partial reservation, so that the memory that deliveries free goes to more concurrency before it goes to new events.
-// Otherwise a full buffer would keep the concurrency too low to drain it.
-func (s *scheduler) reserveForAttempts(count int) bool {
-	size := int64(max(count-baseConcurrency, 0)) * attemptBytes
-	spareBytes := max(s.limiter.FreeWithHeadroom()-s.limiter.Limit()/memory.OpenExchangesDivisor, 0)
-	s.attemptReservation.Resize(min(size, s.attemptReservation.Bytes()+spareBytes))
-	return s.attemptReservation.Bytes() == size
+// affordableConcurrency returns how many concurrent attempts the memory and the settings allow for each destination.
+func (f *inFlightSet) affordableConcurrency() int {
+	affordableAttempts := baseConcurrency + f.limiter.Limit()/memory.AttemptsDivisor/attemptBytes
+	return min(int(min(affordableAttempts, maxConcurrency)), f.maxConnections)
 }
 
-func (s *scheduler) endAttempt(e *entry) {
-	if e.isInFlight() {
-		s.inFlight.remove(e)
-		e.attempt.end()
-	}
+// reserveFor reserves the memory for the attempts in flight and for extra more, and reports whether it got all of it. It
+// keeps a partial reservation, so that the memory that deliveries free goes to more concurrency before it goes to new
+// events. Otherwise a full buffer would keep the concurrency too low to drain it.
+func (f *inFlightSet) reserveFor(extra int) bool {
+	size := int64(max(len(f.entries)+extra-baseConcurrency, 0)) * attemptBytes
+	spareBytes := max(f.limiter.FreeWithHeadroom()-f.limiter.Limit()/memory.OpenExchangesDivisor, 0)
+	f.reservation.Resize(min(size, f.reservation.Bytes()+spareBytes))
+	return f.reservation.Bytes() == size
 }
 
-// inFlightAnd returns the events in flight, and those that wait in q.
-func (s *scheduler) inFlightAnd(q *queue) []*entry {
-	return slices.AppendSeq(slices.Clone(s.inFlight.entries), q.lists().all())
-}
-
-func (s *scheduler) detectHangs(now time.Time) {
+// detectHangs marks the attempts that hang, and reports whether their events hold more memory than they may.
+func (f *inFlightSet) detectHangs(now time.Time) (hangsTooMuch bool) {
 	var hangingBytes int64
-	for _, e := range s.inFlight.entries {
+	for _, e := range f.entries {
 		e.attempt.detectHang(now)
 		if e.attempt.slot == slotHanging {
 			hangingBytes += e.reservation.Bytes()
 		}
 	}
-	for _, q := range s.queues() {
-		q.hangsTooMuch = hangingBytes > s.limiter.Limit()/memory.HangingDivisor
-	}
+	return hangingBytes > f.limiter.Limit()/memory.HangingDivisor
 }

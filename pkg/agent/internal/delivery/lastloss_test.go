@@ -13,17 +13,17 @@ import (
 )
 
 func TestLastLossIsWhenTheCountGrew(t *testing.T) {
-	s := &scheduler{stats: Stats{Lost: make(map[string]uint64)}}
+	c := newCounters(nil)
 	start := time.Unix(1000, 0)
 	for i, step := range []struct {
 		reason string
 		want   time.Time
 	}{{"", time.Time{}}, {event.LostShed, start.Add(1)}, {"", start.Add(1)}, {event.LostRejected, start.Add(3)}} {
 		if step.reason != "" {
-			s.stats.Lost[step.reason]++
+			c.Lost[step.reason]++
 		}
-		s.dateLosses(start.Add(time.Duration(i)))
-		if got := s.stats.LastLoss; !got.Equal(step.want) {
+		c.dateLosses(start.Add(time.Duration(i)))
+		if got := c.LastLoss; !got.Equal(step.want) {
 			t.Errorf("step %d: got the last loss at %v, want %v", i, got, step.want)
 		}
 	}

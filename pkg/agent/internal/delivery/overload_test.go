@@ -24,7 +24,7 @@ func TestPlanOverload(t *testing.T) {
 		occupancy
 		want plan
 	}{
-		"room left": {occupancy{backlog: .8, bodies: .8, eligible: shares{.8, .8, .8, .8, .8, .8}}, plan{}},
+		"not full": {occupancy{backlog: .8, bodies: .8, eligible: shares{.8, .8, .8, .8, .8, .8}}, plan{}},
 		"dead letters go first": {
 			occupancy{backlog: .85, bodies: .8, eligible: shares{.5, .1, .3, .5, .5, .8}}, plan{failOver, .07, false},
 		},
@@ -37,27 +37,27 @@ func TestPlanOverload(t *testing.T) {
 		"large bodies go before failing ones": {
 			occupancy{backlog: .85, bodies: .8, eligible: shares{0, 0, .03, .8}}, plan{shortenLargeBody, .03, false},
 		},
-		"half stays with bodies": {
+		"half is kept for bodies": {
 			occupancy{backlog: .85, bodies: .52, eligible: shares{dropFailingBody: .52}}, plan{dropFailingBody, .02, true},
 		},
-		"a quarter stays with failing events": {
+		"a quarter is kept for failing events": {
 			occupancy{backlog: .85, bodies: .5, eligible: shares{0, 0, 0, .2, .28}}, plan{evictFailingEvent, .03, true},
 		},
 		"a burst displaces no short backlog": {
 			occupancy{backlog: .92, bodies: .89, waitingUsage: .03, eligible: shares{evictFailingEvent: .03, dropAnyBody: .89}},
 			plan{sheds: true},
 		},
-		"bodies go before the bill": {
+		"bodies are dropped for usage events": {
 			occupancy{backlog: .95, bodies: .1, waitingUsage: .8, eligible: shares{dropAnyBody: .1}}, plan{dropAnyBody, .04, true},
 		},
-		"the bill does not wait for dead letters that hang": {
+		"usage events do not wait for dead letters that hang": {
 			occupancy{backlog: .95, waitingUsage: .3, leaving: .3, stalled: .3, eligible: shares{dropAnyBody: .3}},
 			plan{dropAnyBody, .04, true},
 		},
 		"no usage event waits": {
 			occupancy{backlog: .99, bodies: .99, eligible: shares{dropAnyBody: .99}}, plan{sheds: true},
 		},
-		"the remedies do not keep up": {occupancy{backlog: .91, eligible: shares{failOver: .9}}, plan{failOver, .13, true}},
+		"the steps do not keep up": {occupancy{backlog: .91, eligible: shares{failOver: .9}}, plan{failOver, .13, true}},
 	} {
 		got := planOverload(test.occupancy)
 		if got.share = float64(int(got.share*100+.5)) / 100; got != test.want {
@@ -79,17 +79,15 @@ func addReserved(s *scheduler, now time.Time, eventType string, size int) *entry
 func checkTotals(t *testing.T, s *scheduler) {
 	t.Helper()
 	var counted int64
-	for _, total := range s.totals {
+	for _, total := range s.totals.classes {
 		counted += total.bytes
 	}
-	for _, e := range slices.AppendSeq(s.inFlightAnd(&s.sinkQueue), s.deadLetterQueue.lists().all()) {
-		total, bytes := e.total, e.countedBytes
-		if s.recount(e); e.total != total || (total != nil && e.countedBytes != bytes) {
+	for e := range append(s.queues.lists(), &s.inFlight.entries).all() {
+		before := e.counted
+		if s.totals.refresh(e); e.counted != before {
 			t.Fatalf("event %d in state %q is counted in another class, or with another size", e.sequence, e.state)
 		}
-		if total != nil {
-			counted -= bytes
-		}
+		counted -= before.bytes
 	}
 	if counted != 0 {
 		t.Fatalf("the totals have %d bytes that no event holds", counted)
@@ -108,12 +106,12 @@ func TestWhatAFullBufferDrops(t *testing.T) {
 		status, deadLetterStatus int
 		want                     outcome
 	}{
-		"bodies go before the bill":     {status: 503, want: outcome{dropsBodies: true}},
-		"a dead letter sink works":      {withDeadLetterSink, "", 500, 202, outcome{hasDeadLetters: true}},
-		"a dead letter sink is down":    {withDeadLetterSink, "", 500, 503, outcome{dropsBodies: true}},
-		"the same, with delivery.retry": {withRetry, "", 500, 503, outcome{}},
-		"the kserve profile":            {eventType: kserveRequest, status: 500},
-		"refused events go first":       {status: 403, want: outcome{losesEvents: true}},
+		"bodies are dropped for usage events": {status: 503, want: outcome{dropsBodies: true}},
+		"a dead letter sink works":            {withDeadLetterSink, "", 500, 202, outcome{hasDeadLetters: true}},
+		"a dead letter sink is down":          {withDeadLetterSink, "", 500, 503, outcome{dropsBodies: true}},
+		"the same, with delivery.retry":       {withRetry, "", 500, 503, outcome{}},
+		"the kserve profile":                  {eventType: kserveRequest, status: 500},
+		"denied events are dropped first":     {status: 403, want: outcome{losesEvents: true}},
 	} {
 		config := Config{Builder: newDefaultBuilder(), Delivery: test.delivery}
 		s, now := newScheduler(config, memory.NewLimiter(4<<20), func() float64 { return 0 }), simulationStart
@@ -138,7 +136,7 @@ func TestWhatAFullBufferDrops(t *testing.T) {
 			now = now.Add(tickInterval)
 			for batch := s.relieveOverload(now); len(batch) > 0; batch = s.relieveOverload(now) {
 				for _, e := range batch {
-					s.finishReduction(e, e.reduceForOverload(s.builder))
+					s.finishReduction(e, e.reduceForOverload(s.sizes.builder))
 				}
 			}
 			s.expire(now)
@@ -165,10 +163,10 @@ func TestWaitingDeadLettersFreeMemoryForUsageEvents(t *testing.T) {
 	s.expire(now)
 	addReserved(s, now, cloudevent.TypeUsage, 100)
 	for _, e := range s.relieveOverload(now) {
-		s.finishReduction(e, e.reduceForOverload(s.builder))
+		s.finishReduction(e, e.reduceForOverload(s.sizes.builder))
 	}
 	if backlog := s.limiter.Backlog(); backlog > memory.CriticalBacklog || len(s.stats.Lost) > 0 {
-		t.Errorf("got a backlog of %.2f and the losses %v, want room for usage events", backlog, s.stats.Lost)
+		t.Errorf("got a backlog of %.2f and the losses %v, want space for usage events", backlog, s.stats.Lost)
 	}
 	checkTotals(t, s)
 }
@@ -192,18 +190,18 @@ func TestDeadLettersKeepTheirBodiesWhileTheirSinkWorks(t *testing.T) {
 func TestSpoolFreesTheSameSpaceOnce(t *testing.T) {
 	const size = 400_000
 	s, now := newDefaultScheduler(), simulationStart
-	s.stats.SpoolLimit = 2 << 20
-	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
+	s.spool.limit = 2 << 20
+	s.updateSpoolStats(spool.Stats{Bytes: s.spool.limit * 82 / 100})
 	e := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
-	s.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
-	s.groups[0].diskBytes = s.stats.SpoolLimit * 45 / 100
-	s.restore(now, e, s.groups[0].oldest())
+	s.spool.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
+	s.spool.groups[0].diskBytes = s.spool.limit * 45 / 100
+	s.restore(now, e, s.spool.groups[0].oldest())
 
 	for range 3 {
 		for _, e := range s.relieveOverload(now) {
-			s.settledSpoolSteps = s.spoolSteps
-			s.finishReduction(e, e.reduceForOverload(s.builder))
+			s.overload.settledSpoolSteps = s.overload.spoolSteps
+			s.finishReduction(e, e.reduceForOverload(s.sizes.builder))
 		}
 	}
 	if e.dataBytes() > 0 || len(s.stats.Lost) > 0 {
@@ -215,8 +213,8 @@ func TestEmptyTotalsAreDroppedWithoutOverload(t *testing.T) {
 	s, now := newDefaultScheduler(), simulationStart
 	addReserved(s, now, cloudevent.TypeRequest, 100)
 	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusAccepted})
-	if s.expire(now); len(s.totals) > 0 {
-		t.Errorf("%d totals are left without an event", len(s.totals))
+	if s.expire(now); len(s.totals.classes) > 0 {
+		t.Errorf("%d totals are left without an event", len(s.totals.classes))
 	}
 }
 

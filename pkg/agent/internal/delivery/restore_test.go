@@ -89,7 +89,7 @@ func TestFailingEventsDoNotBlockTheSpool(t *testing.T) {
 	}
 }
 
-// A loaded event keeps failing, and the spool has no room to take it back.
+// A loaded event keeps failing, and the spool has no space to take it back.
 func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 	for _, isMemoryLow := range []bool{false, true} {
 		s, now := newDefaultScheduler(), simulationStart
@@ -97,10 +97,10 @@ func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 		failing := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 		failing.reservation, failing.retries.hasFailed = s.limiter.Reserve(int64(size)), true
 		for range 2 {
-			s.addSegment(failing.groupKey(), storedSegment{Segment: new(spool.Segment)})
+			s.spool.addSegment(failing.groupKey(), storedSegment{Segment: new(spool.Segment)})
 		}
 		choice, _ := s.chooseSegment(now)
-		s.removeSegment(choice)
+		s.spool.removeSegment(choice)
 		s.restore(now, failing, choice)
 		s.updateSpoolStats(spool.Stats{Unread: 1})
 
@@ -117,17 +117,17 @@ func TestFullSpoolLoadsPastAFailingEvent(t *testing.T) {
 func TestSpoolShowsOneStepBeforeTheNext(t *testing.T) {
 	const size = 400_000
 	s, now := newDefaultScheduler(), simulationStart
-	s.stats.SpoolLimit = 2 << 20
-	s.updateSpoolStats(spool.Stats{Bytes: s.stats.SpoolLimit * 82 / 100})
+	s.spool.limit = 2 << 20
+	s.updateSpoolStats(spool.Stats{Bytes: s.spool.limit * 82 / 100})
 	e := &entry{event: newTestEvent("", cloudevent.TypeRequest, "", make([]byte, size))}
 	e.reservation, e.retries = s.limiter.Reserve(size), retries{hasFailed: true, isolatedFailures: isolatedFailuresToEvict}
-	s.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
-	s.groups[0].diskBytes = s.stats.SpoolLimit * 45 / 100
-	s.restore(now, e, s.groups[0].oldest())
+	s.spool.addSegment(e.groupKey(), storedSegment{Segment: new(spool.Segment)})
+	s.spool.groups[0].diskBytes = s.spool.limit * 45 / 100
+	s.restore(now, e, s.spool.groups[0].oldest())
 
 	for range 3 {
 		for _, e := range s.relieveOverload(now) {
-			s.finishReduction(e, e.reduceForOverload(s.builder))
+			s.finishReduction(e, e.reduceForOverload(s.sizes.builder))
 		}
 	}
 	if e.dataBytes() > 0 || e.state != statePending {

@@ -8,19 +8,30 @@ package delivery
 import (
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 )
 
-// startSpill removes a batch of events for the spool, which all belong on one shelf. The caller must pass the batch to
-// finishSpill.
+func (s *scheduler) planSpill(now time.Time, limits spillLimits) *spillPlanner {
+	return &spillPlanner{
+		spillLimits: limits, now: now, spool: &s.spool, isClosed: s.isClosed, isSinkDown: s.queues.sink.isDown(),
+	}
+}
+
+// startSpill removes a batch of events for the spool, which all belong to one segment group. The caller must pass the
+// batch to finishSpill. needsSpace is true if there is no batch because the spool is too full for an overdue event that
+// the sink has not denied.
 //
 // Events are spilled if any has waited for spillAge, if memory is low, or at shutdown. Otherwise the batch is empty.
-func (s *scheduler) startSpill(now time.Time, limits spillLimits) []*entry {
-	batch := s.takeBatch(now, s.sinkQueue.lists(), limits)
-	if len(batch) > 0 || s.needsSpool(now) {
-		return batch
+func (s *scheduler) startSpill(now time.Time, limits spillLimits) (batch []*entry, needsSpace bool) {
+	planner, lists := s.planSpill(now, limits), s.queues.sink.lists()
+	if batch = planner.takeBatch(lists); len(batch) > 0 {
+		return batch, false
 	}
-	return s.takeBatch(now, s.deniedLists(), limits)
+	if lists.containsMatching(planner.isOverdue) {
+		return nil, true
+	}
+	return planner.takeBatch(s.queues.deniedLists()), false
 }
 
 // finishSpill releases a batch that was written to segment, or requeues it if the write failed and segment is nil.
@@ -38,49 +49,53 @@ func (s *scheduler) finishSpill(batch []*entry, segment *spool.Segment, spoolSta
 		stored.failedAt, stored.createdAt = later(stored.failedAt, e.failedAt), later(stored.createdAt, e.createdAt)
 		s.release(e)
 	}
-	s.addSegment(batch[0].groupKey(), stored)
+	key := batch[0].groupKey()
+	if s.queues.sink.policy.isUnlimited {
+		key.progress.retries.failureCount = min(key.progress.retries.failureCount, maxSpooledFailures)
+	}
+	s.spool.addSegment(key, stored)
 }
 
 // startSave returns overdue events that cannot leave the memory, because they are in flight or are dead letters. They
 // are only copied to the spool. The caller must pass them to finishSave.
-func (s *scheduler) startSave(now time.Time, limits spillLimits) (batch []*entry) {
-	for _, e := range s.inFlightAnd(&s.deadLetterQueue) {
-		isOverdue := e.isOnlyInMemory() && (s.isClosed || e.age(now) >= spillAge)
-		fits := e.diskBytes() <= limits.maxDiskBytes && limits.maxMemoryBytes > 0 && len(batch) < maxSpillEvents
-		if isOverdue && fits {
-			e.isBeingSaved, batch = true, append(batch, e)
-			limits.maxDiskBytes -= e.diskBytes()
-			limits.maxMemoryBytes -= e.reservation.Bytes()
-		}
+func (s *scheduler) startSave(now time.Time, limits spillLimits) []*entry {
+	batch := s.planSpill(now, limits).selectToSave(s.inFlight.and(&s.queues.deadLetter))
+	for _, e := range batch {
+		e.isBeingSaved = true
 	}
 	return batch
 }
 
-// finishSave makes the events of a batch count as loaded from segment, which is nil if the write has failed.
+// finishSave treats the events of a batch as loaded from segment, which is nil if the write has failed.
 func (s *scheduler) finishSave(batch []*entry, segment *spool.Segment, spoolStats spool.Stats) {
 	s.updateSpoolStats(spoolStats)
 	for _, e := range batch {
 		e.isBeingSaved = false
-		switch {
-		case segment == nil:
-		case e.state == stateReleased:
-			s.pendingAcks = append(s.pendingAcks, segment)
-		default:
-			e.segment, e.needsRewrite = segment, true
-			s.restoredCount++
+		if segment != nil {
+			s.spool.addSaved(e, segment)
 		}
 	}
 }
 
+// chooseSegment returns the segment to load next.
+func (s *scheduler) chooseSegment(now time.Time) (choice restoreChoice, ok bool) {
+	if s.isClosed {
+		return choice, false
+	}
+	return s.restores.chooseSegment(now)
+}
+
 // restore takes ownership of an event that was loaded from the chosen segment.
 func (s *scheduler) restore(now time.Time, e *entry, choice restoreChoice) {
-	key := choice.segmentGroup.key
-	e.segment, e.restoredAt, e.readAhead = choice.Segment, now, key.readAheadKey()
-	e.progress, e.failedAt, e.notBefore = key.progress, choice.failedAt, s.notBefore(choice)
+	e.progress, e.failedAt, e.notBefore = choice.group.key.progress, choice.failedAt, s.restores.notBefore(choice)
 	e.enqueuedAt, e.deniedAt = now, choice.RefusedAt()
-	s.track(e)
-	e.readAheadBytes = e.reservation.Bytes()
-	s.restoredCount++
-	s.restoredBytes[e.readAhead] += e.readAheadBytes
+	s.spool.addRestored(now, e, choice)
 	s.putBack(e)
+}
+
+func (s *scheduler) updateSpoolStats(spoolStats spool.Stats) {
+	s.spool.stats = spoolStats
+	if spoolStats.Lost > 0 {
+		s.stats.Lost[event.LostSpool] = spoolStats.Lost
+	}
 }

@@ -43,8 +43,8 @@ func TestShutdownWithSpooledEventsThatKeepFailing(t *testing.T) {
 				config.Delivery.DeadLetterSink = &agentconfig.Destination{}
 			}
 			sender := New(config, limiter, zap.NewNop())
-			sender.scheduler.deadLetterQueue.client = test.deadLetterStatus
-			sender.scheduler.sinkQueue.client = senderFunc(func(_ context.Context, e *event.Event) protocol.Result {
+			sender.scheduler.queues.deadLetter.client = test.deadLetterStatus
+			sender.scheduler.queues.sink.client = senderFunc(func(_ context.Context, e *event.Event) protocol.Result {
 				time.Sleep(10 * time.Millisecond)
 				result := failIf(len(e.Data()) > 0)
 				return &result
@@ -82,7 +82,7 @@ func TestSilentSinkHasAdmitted(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			sender := New(Config{Builder: newDefaultBuilder()}, memory.NewLimiter(1<<20), zap.NewNop())
-			sender.scheduler.sinkQueue.client = senderFunc(func(context.Context, *event.Event) protocol.Result {
+			sender.scheduler.queues.sink.client = senderFunc(func(context.Context, *event.Event) protocol.Result {
 				time.Sleep(test.answer.delay(time.Millisecond))
 				return test.answer.result()
 			})

@@ -71,9 +71,8 @@ type process struct {
 
 // connect replaces the network and the jitter.
 func connect(s *Sender, sink, deadLetterSink senderFunc, random func() float64) {
-	s.scheduler.sinkQueue.client, s.scheduler.deniedQueue.client = sink, sink
-	s.scheduler.deadLetterQueue.client = deadLetterSink
-	s.scheduler.random = random
+	s.scheduler.queues.setClients(sink, deadLetterSink, false)
+	s.scheduler.queues.setJitter(random)
 }
 
 func (p *process) run(c *clock) {

@@ -17,7 +17,7 @@ import (
 
 func newDeadLetterScheduler() *scheduler {
 	s := newDefaultScheduler()
-	s.configure(Config{Builder: s.builder, Delivery: agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}})
+	s.configure(Config{Builder: s.sizes.builder, Delivery: agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}})
 	return s
 }
 
@@ -70,7 +70,7 @@ func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
 
 	s.shutdown.startedAt = now
 	now = now.Add(shutdownFailoverDelay)
-	s.sinkQueue.breaker.cooldownUntil = now.Add(maxCooldown)
+	s.queues.sink.breaker.cooldownUntil = now.Add(maxCooldown)
 	for s.startAttempt(now) == e && e.size.reduceTo != formComplete && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
 	}
 	if !e.isInFlight() || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
@@ -104,7 +104,10 @@ func TestServerErrorsAreNoSizeLimit(t *testing.T) {
 // A small event has failed in an outage. It shows that the size is not to blame while it can still be retried,
 // and after it has used up its retries.
 func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
-	failOver := func(s *scheduler, e *entry) { s.markDelivered(e.failedAt, s.beginFailover(e.failedAt, e)) }
+	failOver := func(s *scheduler, e *entry) {
+		s.beginFailover(e.failedAt, e)
+		s.markDelivered(e.failedAt, e)
+	}
 	for name, test := range map[string]struct {
 		leave func(*scheduler, *entry)
 		want  form
@@ -113,7 +116,7 @@ func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 		"it is lost":         {func(s *scheduler, e *entry) { s.markLost(e, event.LostRetries) }, formShortened},
 		"it has failed over": {failOver, formShortened},
 		"it is a dead letter": {func(s *scheduler, e *entry) {
-			e.state = stateDeadLetter
+			s.totals.setState(e, stateDeadLetter)
 			s.markDelivered(e.failedAt, e)
 		}, formComplete},
 	} {
@@ -142,7 +145,7 @@ func TestSmallFailureCountsWhileItsEventWaits(t *testing.T) {
 	}
 }
 
-func TestDeadLetterThatLosesItsBodyToABanReturnsToTheSink(t *testing.T) {
+func TestDeadLetterWhoseBodyARestrictionRemovesReturnsToTheSink(t *testing.T) {
 	rejection := sendResult{status: http.StatusBadRequest}
 	for size, want := range map[int]state{100 << 10: statePending, minReducibleBytes: stateReleased} {
 		s, now := newDeadLetterScheduler(), simulationStart
@@ -165,7 +168,7 @@ func TestDeadLetterThatLosesItsBodyToABanReturnsToTheSink(t *testing.T) {
 	}
 }
 
-func TestShutdownOffersTheSinkADeadLetterThatABanHasChanged(t *testing.T) {
+func TestShutdownOffersTheSinkADeadLetterThatARestrictionHasChanged(t *testing.T) {
 	s, now := newDeadLetterScheduler(), simulationStart
 	e := addEvent(s, now, cloudevent.TypeRequest, 100<<10)
 	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusBadRequest})

@@ -44,7 +44,7 @@ func TestEventsAreSpooledWhileTheirAttemptsHang(t *testing.T) {
 			config := Config{Builder: newDefaultBuilder(), SpoolDir: t.TempDir()}
 			config.Delivery.DeadLetterSink = &agentconfig.Destination{}
 			sender := New(config, limiter, zap.NewNop())
-			sender.scheduler.sinkQueue.client, sender.scheduler.deadLetterQueue.client = sink, hang
+			sender.scheduler.queues.sink.client, sender.scheduler.queues.deadLetter.client = sink, hang
 			go sender.Run(t.Context())
 
 			for range events {

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// backlogAge is how long the oldest unsent event must have waited for a lane to count as backlogged.
+	// backlogAge is how long the oldest unsent event must have waited for a typeQueue to be treated as backlogged.
 	backlogAge = time.Second
 	// partnerDistance is how many of the newest events are searched for the other event of an exchange.
 	partnerDistance = 64
 
-	// minHangAge is the least time after which an attempt counts as hanging.
+	// minHangAge is the least time after which an attempt is treated as hanging.
 	minHangAge = 500 * time.Millisecond
-	// latencySmoothing is the weight of the past in a lane's latency, against 1 for the latest result.
+	// latencySmoothing is the weight of the past in a typeQueue's latency, against 1 for the latest result.
 	latencySmoothing = 7
 
-	// minRecoveryInterval limits how often a lane retries all its events ahead of their backoff.
+	// minRecoveryInterval limits how often a typeQueue retries all its events ahead of their backoff.
 	minRecoveryInterval = 30 * time.Second
 )
 
@@ -35,11 +35,11 @@ func (e *entry) eventType() eventType {
 	return e.event.Type()
 }
 
-// lane holds the waiting events of one type.
+// typeQueue holds the waiting events of one type.
 //
-// After minFailuresToTrip consecutive failures, a lane is failing. Its events still get their first attempts, because
+// After minFailuresToTrip consecutive failures, the type is failing. Its events still get their first attempts, because
 // a Broker that fails an event may have delivered it to all subscribers but one. Its retries would only be duplicates
-// for those subscribers, so they are throttled to one probe at a time, until the lane delivers an event.
+// for those subscribers, so they are throttled to one probe at a time, until an event of the type is delivered.
 type typeQueue struct {
 	key eventType
 
@@ -55,31 +55,32 @@ type typeQueue struct {
 
 	// activeCount and hangingCount divide the attempts in flight. retryCount is the number of retries among them.
 	activeCount, hangingCount, retryCount int
-	// turn orders the lanes by their latest attempt, which began at lastAttemptAt.
+	// turn orders the typeQueues by their latest attempt, which began at lastAttemptAt.
 	turn          uint64
 	lastAttemptAt time.Time
 	// lastHangAt and lastDeliveredAttemptAt are the starts of the latest attempts that hung and that delivered an event.
 	lastHangAt, lastDeliveredAttemptAt time.Time
 
-	// acceptedAt is when the lane last delivered an event.
+	// acceptedAt is when an event of the type was last delivered.
 	acceptedAt time.Time
 	// latency is a moving average over the delivered events.
 	latency time.Duration
 	// failedSmallEvent is the sequence of the latest event of a size that the destination takes, if its first attempt has
-	// arrived and failed. It is 0 again once such an event passes, or this one is gone and cannot show a recovery.
-	// A dead letter leaves it set: its retries have shown that the lane fails, and large ones should follow it whole.
+	// arrived and failed. It is 0 again once an event of that size passes, or this one is gone and cannot show a recovery.
+	// A dead letter leaves it set: its retries have shown that the type fails, and large ones should follow it with their
+	// complete bodies.
 	failedSmallEvent uint64
 
 	consecutiveFailures int
-	// failingSince is zero unless the lane is failing.
+	// failingSince is zero unless the type is failing.
 	failingSince time.Time
-	// isolatedFailures is how many of the consecutive failures followed a further acceptance in another lane, the latest
+	// isolatedFailures is how many of the consecutive failures followed a further acceptance of another type, the latest
 	// of which was at othersAcceptedAt.
 	isolatedFailures int
 	othersAcceptedAt time.Time
-	// nextProbeAt is when a retry may start although the lane is failing, or no retry is due.
+	// nextProbeAt is when a retry may start although the type is failing, or no retry is due.
 	nextProbeAt time.Time
-	// recoveredAt is when the cause of the lane's failures last seemed to have ended. Events that failed before that are
+	// recoveredAt is when the cause of the type's failures last seemed to have ended. Events that failed before that are
 	// due.
 	recoveredAt time.Time
 
@@ -93,8 +94,8 @@ func (tq *typeQueue) isFailing() bool {
 	return !tq.failingSince.IsZero()
 }
 
-// hangAge returns the age at which an attempt counts as hanging. A sink that is only slow keeps answering, and the age
-// follows its latency.
+// hangAge returns the age at which an attempt is treated as hanging. A sink that is only slow keeps answering, and the
+// age follows its latency.
 func (tq *typeQueue) hangAge(now time.Time) time.Duration {
 	age := toleratedLatencyRatio * tq.latency
 	if now.Sub(tq.acceptedAt) > age {
@@ -153,7 +154,7 @@ func (tq *typeQueue) popPartner(correlationID string) *entry {
 	return nil
 }
 
-// scheduleProbe sets the time of the next probe. The cooldown grows with the time that the lane has been failing.
+// scheduleProbe sets the time of the next probe. The cooldown grows with the time that the type has been failing.
 func (tq *typeQueue) scheduleProbe(now time.Time, jitter float64) {
 	cooldown := maxCooldown
 	if tq.isFailing() {
@@ -162,7 +163,7 @@ func (tq *typeQueue) scheduleProbe(now time.Time, jitter float64) {
 	tq.nextProbeAt = now.Add(withJitter(cooldown, jitter))
 }
 
-// recordFailure records that the attempt of e has failed, and may throttle the lane.
+// recordFailure records that the attempt of e has failed, and may throttle the type.
 func (tq *typeQueue) recordFailure(now time.Time, e *entry, jitter float64) {
 	tq.consecutiveFailures++
 	if e.attempt.othersAcceptedAt.After(tq.othersAcceptedAt) {
