@@ -131,7 +131,11 @@ func (s *queueSet) mayTryDeadLetterSink(now time.Time, key eventType) bool {
 	if !s.hasDeadLetterSink || !s.deadLetter.breaker.allowsAttempt(now) {
 		return false
 	}
-	tq := s.deadLetter.typeQueue(key)
+	// Do not add a typeQueue. Their order breaks ties, and callers ask in the order of a map.
+	tq := s.deadLetter.findTypeQueue(key)
+	if tq == nil {
+		return true
+	}
 	hangs := tq.hangingCount > 0 && now.Sub(tq.lastHangAt) >= failoverPatience
 	return !hangs && (!tq.isFailing() || !now.Before(tq.nextProbeAt))
 }
