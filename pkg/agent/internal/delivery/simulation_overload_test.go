@@ -50,25 +50,23 @@ func (s scenario) withPressure() scenario {
 var overloads = []func(*scenario, dice){
 	// An outage in which no event can have reached a subscriber.
 	func(s *scenario, d dice) {
-		s.hasSpool = d.percent(30)
 		s.addSteadyCalls(int(d.between(300, 500)), int(d.between(50_000, 60_000)))
 		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503", asksForPause))}
 	},
 	// An outage that a subscriber may have caused. Even without their bodies, the events would fill the buffer.
 	func(s *scenario, d dice) {
-		s.hasSpool = d.percent(30)
 		s.addSteadyCalls(int(d.between(450, 550)), int(d.between(10_001, 30_000)))
 		s.outages = []failure{s.failAllCalls(oneOf[answer](d, "500", "502", "504"))}
 	},
 	// An outage beside a dead letter sink that works.
 	func(s *scenario, d dice) {
-		s.hasDeadLetterSink, s.hasSpool, s.hasUsageEvents = true, d.percent(30), d.percent(30)
+		s.hasDeadLetterSink, s.hasUsageEvents = true, d.percent(30)
 		s.addSteadyCalls(int(d.between(200, 300)), int(d.between(15_000, 30_000)))
 		s.outages = []failure{s.failAllCalls(oneOf(d, noConnection, "503", "500"))}
 	},
 	// Large bodies take nearly half of the buffer, and the other events fit only if those are shortened.
 	func(s *scenario, d dice) {
-		s.tightBytes = 8 << 20
+		s.tightBytes, s.hasSpool = 8<<20, false // The step applies only to the buffer.
 		picture := largeChats()[0]
 		s.addSteadyCalls(5, 0)
 		for i := range s.calls {
@@ -103,7 +101,8 @@ var overloads = []func(*scenario, dice){
 	},
 }
 
-// scenarioFor returns the scenario of a seed. Every fifth one is one of the overloads, in turn.
+// scenarioFor returns the scenario of a seed. Every fifth one is one of the overloads, in turn, and every third
+// round of those has a spool. So the first 50 seeds have each overload without a spool, and three with one.
 func scenarioFor(seed uint64) scenario {
 	if seed%5 != 0 {
 		return drawScenario(seed).withPressure()
@@ -112,7 +111,9 @@ func scenarioFor(seed uint64) scenario {
 	s := scenario{
 		seed: seed, payloadNoneAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.05), tightBytes: 2 << 20, isSteady: true,
 	}
-	overloads[seed/5%uint64(len(overloads))](&s, d)
+	turn, count := seed/5-1, uint64(len(overloads))
+	s.hasSpool = turn/count%3 == 1
+	overloads[turn%count](&s, d)
 	s.shutdownAt = s.calls[len(s.calls)-1].at + 2*patience
 	return s
 }
