@@ -73,10 +73,12 @@ type contribution struct {
 // setState is the only function that changes the state of an entry. It updates all totals, also for any other change to
 // the entry since the previous call. So change the other fields first.
 func (t *entryTotals) setState(e *entry, next state) {
-	t.remove(e.counted)
 	e.state = next
-	e.counted = t.contributionOf(e)
-	t.add(e.counted)
+	// The Sender recovers from a panic by releasing the entry, so the totals must not change until this call has returned.
+	counted := t.contributionOf(e)
+	t.remove(e.counted)
+	t.add(counted)
+	e.counted = counted
 }
 
 // refresh is setState for an entry that keeps its state, but whose attempt, body or retries have changed.
