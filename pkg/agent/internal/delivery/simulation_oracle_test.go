@@ -70,17 +70,34 @@ func newOracle(s scenario) *oracle {
 // capacity returns the memory for waiting events, while attempts take none.
 func (o *oracle) capacity() float64 { return float64(o.bufferBytes()) * 15 / 16 }
 
+// attemptBytes returns the most memory that so many attempts in flight can take.
+func (o *oracle) attemptBytes(count int) float64 {
+	const freeAttempts, bytesPerAttempt = 64, 32 << 10
+	return float64(min(int64(max(count-freeAttempts, 0))*bytesPerAttempt, o.bufferBytes()/2))
+}
+
+// halfFullTime returns the earliest time at which nearly half of the buffer can be in use. From then on, a large body may
+// not be captured. It has the assumptions of findFullTime.
+func (o *oracle) halfFullTime() time.Duration {
+	var bytes float64
+	for i, e := range o.offers {
+		if bytes += float64(e.body.bytes + event.MinOverhead); bytes+o.attemptBytes(i) > 0.45*float64(o.bufferBytes()) {
+			return e.at
+		}
+	}
+	return forGood
+}
+
 // findFullTime assumes that no event leaves, and that each has an attempt in flight.
 func (o *oracle) findFullTime() time.Duration {
-	const freeAttempts, bytesPerAttempt, bytesPerBlock = 64, 32 << 10, 4 << 10
+	const bytesPerBlock = 4 << 10
 	var bytes float64
 	for i, e := range o.offers {
 		bytes += float64(e.body.bytes + event.MinOverhead)
 		if o.hasSpool && o.tightBytes > 0 {
 			bytes += bytesPerBlock
 		}
-		attempts := min(int64(max(i-freeAttempts, 0))*bytesPerAttempt, o.bufferBytes()/2)
-		if bytes > safeShare*(o.capacity()-float64(attempts)) {
+		if bytes > safeShare*(o.capacity()-o.attemptBytes(i)) {
 			return e.at
 		}
 	}
