@@ -25,7 +25,8 @@ SPDX-License-Identifier: Apache-2.0
 //	shutdown     The progress of a shutdown.
 //	counters     The sequence numbers, and the counts of outcomes.
 //
-// These parts choose events or segments, to which the scheduler then applies the decision:
+// These parts choose events or segments. They remove the chosen events from their queues, and the scheduler then applies
+// the decision:
 //
 //	overloadPlanner  What a full buffer or spool drops, and when exchanges are shed. Add an overload step here.
 //	failoverPlanner  Which events go to the dead letter sink in an outage or a shutdown.
@@ -38,9 +39,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Sender.mu protects the scheduler, all its parts and all entries. Requests take that lock too, so it is never held
 // during I/O, or while a body is shortened or redacted. Without the lock, a worker may read the entry of its attempt,
-// and the caller of startSpill or relieveOverload may read the entries that it got, because they are in no queue.
-// Sender.restrictMu lets one worker at a time apply restrictions, and is locked before Sender.mu. Only the spooler's
-// goroutine uses the spool.
+// but not its state, which closing the scheduler changes. The caller of startSpill or relieveOverload may read the
+// entries that it got, because they are in no queue. Sender.restrictMu lets one worker at a time apply restrictions,
+// and is locked before Sender.mu. Only the spooler's goroutine uses the spool.
 //
 // # States
 //

@@ -19,10 +19,11 @@ const evictionDelay = 3 * time.Second
 // overloadPlanner decides what a full buffer or spool drops, and when new exchanges are shed. It removes the events that
 // it chooses from their queues, and the scheduler applies the action of the step to them.
 //
-// To add a step, change only this file:
+// To add a step:
 //
 //  1. Add an overloadStep, and say in its actionFor what happens to an event.
-//  2. Say in stepsFor to which events it applies. If eventClass does not have the fact that decides, add it there.
+//  2. Say in stepsFor to which events it applies. If eventClass does not have the fact that decides, add it there and
+//     in entryTotals.totalOf, and call entryTotals.refresh wherever that fact changes.
 //  3. Give it its place and its limit in planOverload. A new threshold belongs in package memory.
 //
 // Then add it to the list in docs/reference/delivery.md, and to the overloads of the simulation.
