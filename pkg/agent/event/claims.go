@@ -11,7 +11,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -69,13 +68,6 @@ func (b *Builder) claimAttribute(name string) string {
 	default:
 		return cloudevent.BodySessionID
 	}
-}
-
-// isConfigured reports whether the settings define the named attribute, from any source.
-func isConfigured(settings *agentconfig.Settings, name string) bool {
-	_, isMetadata := settings.Metadata[name]
-	_, hasSource := settings.Source(name)
-	return isMetadata || hasSource
 }
 
 // splitAttributes returns the attributes of e and, separately, the names that its omittedattributes lists.

@@ -17,7 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -273,65 +272,6 @@ func (x *Exchange) Decoder() payload.Decoder {
 func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 	mayHideProtocol := x.decoder.IsTentative() && body.IsCompressed()
 	return x.decoder.MayDecode(head) || mayHideProtocol
-}
-
-// addHeaderAttributes adds the attributes for the tracing and session headers, and for those that the settings name.
-func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
-	var attributes []Attribute
-	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
-		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
-	}
-	// Also log X-Client-Request-Id, which survives when Envoy replaces X-Request-Id at the edge.
-	if requestID := request.Header.Get("X-Client-Request-Id"); metadata.IsValidClientID(requestID) {
-		attributes = appendAttribute(attributes, cloudevent.ClientRequestID, requestID)
-	}
-	if origin := request.Header.Get(metadata.DerivedFromHeader); metadata.IsValidEventID(origin) {
-		attributes = appendAttribute(attributes, cloudevent.DerivedFrom, origin)
-	}
-	if traceParent := request.Header.Get("Traceparent"); metadata.IsValidTraceParent(traceParent) {
-		attributes = appendAttribute(attributes, cloudevent.TraceParent, traceParent)
-		attributes = appendAttribute(attributes, cloudevent.ClientTraceParent, traceParent)
-	}
-
-	// Add the session headers last, so that the configured headers take priority within the size limit.
-	sources := slices.Clip(b.requestAttributes)
-	for _, header := range b.sessionHeaders {
-		hasAttribute := func(source agentconfig.MappedAttribute) bool { return source.Name == header.Attribute }
-		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(sources, hasAttribute) {
-			sources = append(sources, agentconfig.MappedAttribute{Name: header.Attribute, Header: header.Name})
-		}
-	}
-
-	x.requestAttributes, x.remainingBytes = attributes, b.maxRequestAttributeBytes
-	for _, source := range sources {
-		if source.Field != "" {
-			x.omittedAttributes = append(x.omittedAttributes, source.Name)
-		} else {
-			value, isRead := requestValue(request, source.Source)
-			b.addAttribute(x, source, value, isRead)
-		}
-	}
-}
-
-// requestValue returns the value of a header or of a baggage member, and whether it could be decoded.
-func requestValue(request *http.Request, source metadata.Source) (value string, isRead bool) {
-	if source.Baggage != "" {
-		return metadata.BaggageValue(headerValue(request, metadata.BaggageHeader), source.Baggage)
-	}
-	return headerValue(request, source.Header), true
-}
-
-// headerValue returns the comma-separated values of a header, given its canonical name.
-func headerValue(request *http.Request, name string) string {
-	return strings.Join(headerValues(request, name), ", ")
-}
-
-func headerValues(request *http.Request, name string) []string {
-	if name == "Host" {
-		// net/http removes this header from the map.
-		return []string{request.Host}
-	}
-	return request.Header[name]
 }
 
 // requestPath returns the path as the client sent it, because net/http may escape it differently. If that is not a

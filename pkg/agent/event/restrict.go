@@ -160,18 +160,6 @@ func (b *Builder) findBan(e *Event, origin Origin) string {
 	}
 }
 
-// payloadBan returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
-func (b *Builder) payloadBan() string {
-	switch b.settings.Payload {
-	case agentconfig.PayloadAll:
-		return ""
-	case agentconfig.PayloadUnconfirmed:
-		return OmittedSettings
-	default:
-		return OmittedPolicy
-	}
-}
-
 // restrictAttributes returns a copy of e without the attributes that b's settings no longer list, or deny. If isBanned,
 // it also removes those that go with a body. The fixed values of unconfirmed arguments give way to b's.
 func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {

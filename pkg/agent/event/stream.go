@@ -29,12 +29,6 @@ func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Str
 	return exchange.decoder.NewStream(options)
 }
 
-// mergesStreams reports whether the settings ask to log a stream as one merged JSON response, even if its raw frames
-// are small enough to log.
-func (b *Builder) mergesStreams() bool {
-	return b.settings.Streams != agentconfig.StreamFrames
-}
-
 // canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an exchange
 // that has a body only if it fails, because failures are not merged. Attributes from its fields need it too.
 func (b *Builder) canMerge(exchange *Exchange) bool {

@@ -1,0 +1,65 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+
+func (b *Builder) usesKServeProfile() bool {
+	return b.settings.Profile == agentconfig.ProfileKServe
+}
+
+// kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
+// of KServe's logger expect every event to have its body. The event counts as lost if the settings ask for a body
+// that the sidecar could not provide. Otherwise the settings or the request caused the omission, and it is filtered.
+func (b *Builder) kserveDropReason(omittedReason string) string {
+	switch omittedReason {
+	case OmittedSize:
+		if b.settings.LargestBody() > b.settings.MaxPayloadBytes {
+			return LostSize // Nobody has asked for this limit.
+		}
+		return FilteredProfile
+	case OmittedMemory:
+		return LostMemory
+	case OmittedSettings:
+		return LostSettings
+	case OmittedRedaction:
+		return LostRedaction
+	default:
+		return FilteredProfile
+	}
+}
+
+// isAlwaysUnpaired reports whether all events are marked as unpaired, because only requests or only responses are
+// logged. It is false for the kserve profile, because KServe's logger does not send that attribute.
+func (b *Builder) isAlwaysUnpaired() bool {
+	logsOneSide := b.settings.Mode == agentconfig.ModeRequest || b.settings.Mode == agentconfig.ModeResponse
+	return logsOneSide && !b.usesKServeProfile()
+}
+
+// payloadBan returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
+func (b *Builder) payloadBan() string {
+	switch b.settings.Payload {
+	case agentconfig.PayloadAll:
+		return ""
+	case agentconfig.PayloadUnconfirmed:
+		return OmittedSettings
+	default:
+		return OmittedPolicy
+	}
+}
+
+// mergesStreams reports whether the settings ask to log a stream as one merged JSON response, even if its raw frames
+// are small enough to log.
+func (b *Builder) mergesStreams() bool {
+	return b.settings.Streams != agentconfig.StreamFrames
+}
+
+// isConfigured reports whether the settings define the named attribute, from any source.
+func isConfigured(settings *agentconfig.Settings, name string) bool {
+	_, isMetadata := settings.Metadata[name]
+	_, hasSource := settings.Source(name)
+	return isMetadata || hasSource
+}
