@@ -17,23 +17,51 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // typicalAttributeCount is a slice capacity that suffices for most events.
 const typicalAttributeCount = 32
 
+// assembler makes an event of an Exchange and the content of a body, before redaction. It owns the attributes that
+// identify the sidecar and its model. Its templates (template.go) must predict the attributes that it sets.
+type assembler struct {
+	settings *eventSettings
+	policy   *attributePolicy
+	sources  *attributeSources
+	// identityAttributes identify the agent instance and its model.
+	identityAttributes []Attribute
+	// kserveAnnotations is the value of the annotations attribute of the kserve profile, or empty.
+	kserveAnnotations string
+}
+
+func newAssembler(settings *eventSettings, policy *attributePolicy, sources *attributeSources, pod Pod) *assembler {
+	identity := appendAttribute(nil, cloudevent.InferenceServiceName, settings.InferenceService)
+	identity = appendAttribute(identity, cloudevent.Namespace, settings.Namespace)
+	identity = appendAttribute(identity, cloudevent.Component, settings.Component)
+	identity = appendAttribute(identity, cloudevent.Revision, pod.Revision)
+	identity = appendAttribute(identity, cloudevent.AgentInstance, pod.Instance)
+	return &assembler{
+		settings:           settings,
+		policy:             policy,
+		sources:            sources,
+		identityAttributes: identity,
+		kserveAnnotations:  formatKServeAnnotations(settings),
+	}
+}
+
 // build assembles the event for a body. It applies the payload setting and the sampling of bodies to c.
-func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c *content, specific []Attribute) *Event {
+func (a *assembler) build(
+	exchange *Exchange, kind string, eventTime time.Time, c *content, specific []Attribute,
+) *Event {
 	if exchange.losesBodies() {
 		c.omit(OmittedSampling)
 	}
-	c.omitByPolicy(b.payloadBan())
+	c.omitByPolicy(a.settings.payloadBan())
 
 	timestamp := types.FormatTime(eventTime)
 	attributes := make([]Attribute, 0, typicalAttributeCount) // It stays on the stack.
-	attributes, omittedAttributes := b.appendExchangeAttributes(attributes, exchange, kind, timestamp, specific)
+	attributes, omittedAttributes := a.appendExchangeAttributes(attributes, exchange, kind, timestamp, specific)
 	attributes = appendAttribute(attributes, cloudevent.Omitted, c.omittedReason)
 	if c.omittedReason != "" || c.isPartial {
 		attributes = appendNonZero(attributes, cloudevent.BodyBytes, int(c.bodyBytes))
@@ -47,12 +75,12 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 	if c.isPartial {
 		attributes = appendAttribute(attributes, cloudevent.Partial, "true")
 	}
-	lacksRequestEvent := exchange.HasNoRequest && !b.usesKServeProfile()
-	if b.isAlwaysUnpaired() || lacksRequestEvent {
+	lacksRequestEvent := exchange.HasNoRequest && !a.settings.usesKServeProfile()
+	if a.settings.isAlwaysUnpaired() || lacksRequestEvent {
 		attributes = appendAttribute(attributes, cloudevent.Unpaired, "true")
 	}
-	if b.usesKServeProfile() {
-		attributes = b.appendKServeAttributes(attributes, exchange, timestamp)
+	if a.settings.usesKServeProfile() {
+		attributes = a.appendKServeAttributes(attributes, exchange, timestamp)
 	} else {
 		attributes = appendAttribute(attributes, cloudevent.Unsplit, c.unsplitReason)
 	}
@@ -60,7 +88,7 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 		if c.omittedReason == "" {
 			attributes = appendAttribute(attributes, cloudevent.EmptyBody, "true")
 		}
-		return New(b.limitAttributes(attributes, omittedAttributes, ""), "", nil)
+		return New(a.policy.limitAttributes(attributes, omittedAttributes, ""), "", nil)
 	}
 
 	contentType := normalizeContentType(c.contentType)
@@ -77,27 +105,27 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 			contentType = contentTypeOctetStream
 		}
 	}
-	return New(b.limitAttributes(attributes, omittedAttributes, contentType), contentType, c.data)
+	return New(a.policy.limitAttributes(attributes, omittedAttributes, contentType), contentType, c.data)
 }
 
 // appendExchangeAttributes appends the attributes that all events of an exchange have, with those that are specific to
 // one kind. It also returns the names for omittedattributes.
-func (b *Builder) appendExchangeAttributes(
+func (a *assembler) appendExchangeAttributes(
 	attributes []Attribute, exchange *Exchange, kind, timestamp string, specific []Attribute,
 ) (_ []Attribute, omittedAttributes []string) {
-	if kind != cloudevent.KindRequest && len(b.responseAttributes) > 0 {
-		exchange = b.withResponseAttributes(exchange)
+	if kind != cloudevent.KindRequest && len(a.sources.responseAttributes) > 0 {
+		exchange = a.sources.withResponseAttributes(exchange)
 	}
 	id := exchange.ID + "-" + kind
 	eventType := cloudevent.TypePrefix + kind
-	if b.usesKServeProfile() {
+	if a.settings.usesKServeProfile() {
 		id = cmp.Or(exchange.clientEventID, exchange.ID)
 		eventType = cloudevent.KServeTypePrefix + kind
 	}
 
 	attributes = append(attributes,
 		Attribute{Name: cloudevent.ID, Value: id},
-		Attribute{Name: cloudevent.Source, Value: b.settings.Service},
+		Attribute{Name: cloudevent.Source, Value: a.settings.Service},
 		Attribute{Name: cloudevent.Type, Value: eventType},
 		Attribute{Name: cloudevent.Time, Value: timestamp},
 		Attribute{Name: cloudevent.CorrelationID, Value: exchange.ID})
@@ -108,27 +136,27 @@ func (b *Builder) appendExchangeAttributes(
 		attributes = appendAttribute(attributes, cloudevent.Subject, exchange.Path)
 	}
 	hasQuery := kind == cloudevent.KindRequest || kind == cloudevent.KindUsage
-	if exchange.isQueryTooLong && hasQuery && !b.usesKServeProfile() {
+	if exchange.isQueryTooLong && hasQuery && !a.settings.usesKServeProfile() {
 		omittedAttributes = append(omittedAttributes, cloudevent.URLQuery)
 	}
 	attributes = append(attributes, exchange.requestAttributes...)
 	attributes = appendAttribute(attributes, cloudevent.BodyAttributes, strings.TrimPrefix(exchange.bodyAttributes, "&"))
-	attributes = append(attributes, b.identityAttributes...)
-	attributes = append(attributes, b.metadataAttributes...)
+	attributes = append(attributes, a.identityAttributes...)
+	attributes = append(attributes, a.policy.metadataAttributes...)
 	attributes = append(attributes, specific...)
 	attributes = appendNonZero(attributes, cloudevent.AgentHops, exchange.Hops)
 	return appendAttribute(attributes, cloudevent.AgentChain, exchange.Chain), omittedAttributes
 }
 
 // appendKServeAttributes appends the extensions that only KServe's logger has.
-func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
+func (a *assembler) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
 	attributes = appendAttribute(attributes, cloudevent.RecordedTime, timestamp)
 	attributes = appendAttribute(attributes, cloudevent.KServeMetadata, exchange.kserveMetadata)
-	return appendAttribute(attributes, cloudevent.KServeAnnotations, b.kserveAnnotations)
+	return appendAttribute(attributes, cloudevent.KServeAnnotations, a.kserveAnnotations)
 }
 
 // formatKServeAnnotations returns the value of the annotations extension, or an empty string if there are none.
-func formatKServeAnnotations(settings agentconfig.Settings) string {
+func formatKServeAnnotations(settings *eventSettings) string {
 	annotations := settings.Annotations
 	if annotations == nil {
 		annotations = settings.Metadata

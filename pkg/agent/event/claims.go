@@ -14,23 +14,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// KeepClaims returns withoutData, the result of OmitData for original, with the IDs from the removed body added as
+// keepClaims returns withoutData, the result of OmitData for original, with the IDs from the removed body added as
 // attributes: the user and session of a request, or the ID of an LLM's response. original may come from the spool.
-func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
+func (p *attributePolicy) keepClaims(original, withoutData *Event) *Event {
 	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
 	if original.Type() != cloudevent.TypeRequest {
 		decoded := payload.ForPath(original.Subject()).ResponseMetadata(body)
 		attributes, omitted := splitAttributes(withoutData)
-		return New(b.limitAttributes(appendResponseID(attributes, &decoded), omitted, ""), "", nil)
+		return New(p.limitAttributes(appendResponseID(attributes, &decoded), omitted, ""), "", nil)
 	}
 	method, _ := extensions(original)[cloudevent.HTTPMethod].(string)
 	decoder := payload.Detect(payload.Request{Method: method, Path: original.Subject(), Body: body})
-	return b.withClaims(withoutData, decoder.RequestClaims(body))
+	return p.withClaims(withoutData, decoder.RequestClaims(body))
 }
 
 // withClaims returns a copy of e with the user and session IDs from the request body added as attributes. The copy
 // carries no data. If claims is empty, withClaims returns e itself.
-func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
+func (p *attributePolicy) withClaims(e *Event, claims payload.Claims) *Event {
 	if claims == (payload.Claims{}) {
 		return e
 	}
@@ -42,9 +42,9 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	byName := map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session}
 	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
-		carrier := b.claimAttribute(name)
+		carrier := p.claimAttribute(name)
 		switch {
-		case claim.Value == "", claim.Value == payload.Mask, isSet, b.isDenied(claim.Value):
+		case claim.Value == "", claim.Value == payload.Mask, isSet, p.isDenied(claim.Value):
 		case slices.Contains(listedNames(e, cloudevent.Redacted), name): // The body has a placeholder.
 		case metadata.ValidateValue(claim.Value) != nil:
 			omitted = append(omitted, carrier)
@@ -54,14 +54,14 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		}
 	}
 	attributes = appendAttribute(attributes, cloudevent.BodyAttributes, fields.Encode())
-	return New(b.limitAttributes(attributes, omitted, e.DataContentType()), e.DataContentType(), nil)
+	return New(p.limitAttributes(attributes, omitted, e.DataContentType()), e.DataContentType(), nil)
 }
 
 // claimAttribute returns the attribute for a body's userid or sessionid. It is never one that the settings define,
 // because subscribers may trust that.
-func (b *Builder) claimAttribute(name string) string {
+func (p *attributePolicy) claimAttribute(name string) string {
 	switch {
-	case !isConfigured(&b.settings, name):
+	case !p.settings.isConfigured(name):
 		return name
 	case name == cloudevent.UserID:
 		return cloudevent.BodyUserID

@@ -17,12 +17,26 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-func parseConditions(sampling agentconfig.Sampling) (conditions []*cesql.Expression) {
-	for _, source := range sampling.Always {
+// conditionMatcher evaluates the conditions of sampling.always. The events that it builds for that are not sent, so
+// they leave no trace in the exchange or in the metrics.
+type conditionMatcher struct {
+	conditions []*cesql.Expression
+	policy     *attributePolicy
+	assembler  *assembler
+	// redactor is a copy that counts no rules.
+	redactor eventRedactor
+}
+
+func newConditionMatcher(
+	settings *eventSettings, policy *attributePolicy, assembler *assembler, redactor *eventRedactor,
+) *conditionMatcher {
+	m := &conditionMatcher{policy: policy, assembler: assembler, redactor: *redactor}
+	m.redactor.countRule = nil
+	for _, source := range settings.Sampling.Always {
 		condition, _ := cesql.Parse(source) // Validated with the settings.
-		conditions = append(conditions, condition)
+		m.conditions = append(m.conditions, condition)
 	}
-	return conditions
+	return m
 }
 
 // MayKeepBodies reports whether the bodies of the exchange may be logged even if it succeeds.
@@ -50,55 +64,53 @@ func (b *Builder) ReadHeldRequest(exchange *Exchange, body *Body) {
 	exchange.heldRequest, exchange.mcpAttributes = &heldRequest{content: c, body: body}, mcpAttributes(&c.decoded)
 }
 
-// needsConditions reports whether the conditions can change the events of an exchange. They do so even for a sampled
+// isNeeded reports whether the conditions can change the events of an exchange. They do so even for a sampled
 // one if it has a weight, because a match stands only for itself.
-func (b *Builder) needsConditions(exchange *Exchange) bool {
+func (m *conditionMatcher) isNeeded(exchange *Exchange) bool {
 	hasWeight := exchange.Sampled && !exchange.SamplesBodies
-	return len(b.conditions) > 0 && (exchange.IsCandidate || hasWeight)
+	return len(m.conditions) > 0 && (exchange.IsCandidate || hasWeight)
 }
 
-// matchesCondition evaluates the conditions on the event that the response would have without its body. So the result is
+// matches evaluates the conditions on the event that the response would have without its body. So the result is
 // the same whether or not the exchange was sampled, and a body that is not sent is not redacted.
-func (b *Builder) matchesCondition(exchange *Exchange, response *Response, c content, isFailure bool) bool {
-	// This event is not sent, so it must leave no trace in the exchange or in the metrics.
-	x, uncounted := *exchange, *b
+func (m *conditionMatcher) matches(exchange *Exchange, response *Response, c content, isFailure bool) bool {
+	x := *exchange
 	x.Sampled, x.SamplesBodies = false, true
 	x.redactedRequest.isMasked = maps.Clone(x.redactedRequest.isMasked)
-	uncounted.countRule = nil
 	switch {
 	case x.heldRequest == nil:
-	case isFailure && b.redactor.HasRules():
-		uncounted.redactHeldRequest(&x)
-	case b.pseudonymizer != nil:
-		uncounted.recordHeldIDs(&x)
+	case isFailure && m.redactor.rules.HasRules():
+		m.redactHeldRequest(&x)
+	case m.redactor.pseudonymizer != nil:
+		m.recordHeldIDs(&x)
 	}
 
 	kind, attributes := cloudevent.KindResponse, responseAttributes(&x, response, &c.decoded)
 	if isFailure {
 		kind, attributes = cloudevent.KindFailure, appendEnding(attributes, response.cancellation(&c.decoded))
 	}
-	e, _ := uncounted.redact(b.build(&x, kind, response.EndedAt, &c, attributes), &x.redactedRequest, nil, nil)
+	e, _ := m.redactor.redact(m.assembler.build(&x, kind, response.EndedAt, &c, attributes), &x.redactedRequest, nil, nil)
 	visible := e.Context.(*cloudevents.EventContextV1)
 	for _, name := range agentconfig.HiddenFromConditions {
 		delete(visible.Extensions, name)
 	}
-	return slices.ContainsFunc(b.conditions, func(condition *cesql.Expression) bool { return condition.Matches(visible) })
+	return slices.ContainsFunc(m.conditions, func(condition *cesql.Expression) bool { return condition.Matches(visible) })
 }
 
 // redactHeldRequest notes whether redaction changes a held request, because a failure may then lose its attributes.
-func (b *Builder) redactHeldRequest(x *Exchange) {
+func (m *conditionMatcher) redactHeldRequest(x *Exchange) {
 	sampled, c := *x, x.heldRequest.content
 	sampled.Sampled = true
-	e := b.build(&sampled, cloudevent.KindRequest, x.ReceivedAt, &c, appendRequestLine(nil, x))
-	b.redact(e, &x.redactedRequest, reserveBeside(e, x.heldRequest.body), nil)
+	e := m.assembler.build(&sampled, cloudevent.KindRequest, x.ReceivedAt, &c, appendRequestLine(nil, x))
+	m.redactor.redact(e, &x.redactedRequest, reserveBeside(e, x.heldRequest.body), nil)
 }
 
 // recordHeldIDs notes the IDs of a held request as its event will, because a field of the response can repeat them.
-func (b *Builder) recordHeldIDs(x *Exchange) {
+func (m *conditionMatcher) recordHeldIDs(x *Exchange) {
 	c := x.heldRequest.content
 	if c.claims == (payload.Claims{}) {
 		c.claims = c.decoder.RequestClaims(payload.Body{ContentType: c.contentType, Data: c.data})
 	}
-	e := b.build(x, cloudevent.KindRequest, x.ReceivedAt, &c, nil)
-	b.redact(b.withClaims(e, c.claims), &x.redactedRequest, nil, nil)
+	e := m.assembler.build(x, cloudevent.KindRequest, x.ReceivedAt, &c, nil)
+	m.redactor.redact(m.policy.withClaims(e, c.claims), &x.redactedRequest, nil, nil)
 }

@@ -51,7 +51,7 @@ type endFrameWatcher struct {
 // gRPC-Web and Connect's streams, or in KServe's format, which has no failure events.
 func (b *Builder) WatchEndFrame(r *Response, header http.Header) {
 	contentType := header.Get("Content-Type")
-	if b.usesKServeProfile() || contentType == contentTypeJSON {
+	if b.settings.usesKServeProfile() || contentType == contentTypeJSON {
 		return
 	}
 	switch mediaType := bodyparse.MediaType(contentType); {

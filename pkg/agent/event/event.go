@@ -3,7 +3,6 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package event builds the CloudEvents SDK's events from HTTP exchanges, and encodes them.
 package event
 
 import (

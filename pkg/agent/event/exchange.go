@@ -149,14 +149,14 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
 	exchange.redactedRequest.credentials = headerCredentials(request.Header)
-	exchange.origin = b.origin
+	exchange.origin = b.restrictor.origin
 	exchange.origin.Headers = listHeaders(request.Header)
 	exchange.decoder = payload.Detect(payload.Request{
 		Method: exchange.Method,
 		Path:   cmp.Or(exchange.Path, "/"), // An empty path would mean that it is unknown.
 		Header: request.Header,
 	})
-	b.addHeaderAttributes(exchange, request)
+	b.sources.addHeaderAttributes(exchange, request)
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
@@ -164,23 +164,23 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		exchange.clientEventID = eventID
 	}
 
-	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.requestAttributes)
+	exchange.maxExtensions = baseExtensions + len(b.policy.metadataAttributes) + len(exchange.requestAttributes)
 	// Count omitted attributes too. That more than covers the memory for their names in omittedattributes.
 	exchange.maxExtensions += len(exchange.omittedAttributes)
 	exchange.maxValueBytes = valueBytes(exchange.requestAttributes)
-	if len(b.fieldPaths) > 0 || len(b.responseAttributes) > 0 {
+	if len(b.sources.fieldPaths) > 0 || len(b.sources.responseAttributes) > 0 {
 		exchange.maxValueBytes += int64(exchange.remainingBytes)
-		exchange.maxExtensions += len(b.responseAttributes) + 1 // With bodyattributes.
+		exchange.maxExtensions += len(b.sources.responseAttributes) + 1 // With bodyattributes.
 	}
 	if request.URL.RawQuery != "" {
 		exchange.maxExtensions++ // urlquerypartial
 	}
-	if b.isAlwaysUnpaired() || b.settings.Sampling.Percent > 0 {
+	if b.settings.isAlwaysUnpaired() || b.settings.Sampling.Percent > 0 {
 		exchange.maxExtensions++ // unpaired, sampledrate or sidenotekept
 	}
-	if b.usesKServeProfile() {
+	if b.settings.usesKServeProfile() {
 		exchange.maxExtensions += maxKServeExtensions
-		encoded, isPartial := b.formatKServeMetadata(request)
+		encoded, isPartial := b.sources.formatKServeMetadata(request)
 		exchange.kserveMetadata = encoded
 		if isPartial {
 			exchange.omittedAttributes = append(exchange.omittedAttributes, cloudevent.KServeMetadata)
@@ -194,7 +194,7 @@ func (b *Builder) Adopt(recorded *Exchange, request *http.Request) *Exchange {
 	x := b.NewExchange(request, recorded.ID, recorded.ReceivedAt)
 	x.decoder = recorded.decoder
 	x.Sampled, x.SampledRate = recorded.Sampled, recorded.SampledRate
-	x.SamplesBodies = recorded.SamplesBodies && !b.usesKServeProfile()
+	x.SamplesBodies = recorded.SamplesBodies && !b.settings.usesKServeProfile()
 	x.IsShed, x.ShedGroup = recorded.IsShed, recorded.ShedGroup
 	x.HasNoRequest, x.Hops, x.Chain = recorded.HasNoRequest, recorded.Hops, recorded.Chain
 	return x
@@ -203,7 +203,7 @@ func (b *Builder) Adopt(recorded *Exchange, request *http.Request) *Exchange {
 // SamplingKey returns the request's value for the attribute of sampling.by, or an empty string if there is none. Of a
 // traceparent it returns the trace ID, because the span ID changes from hop to hop.
 func (b *Builder) SamplingKey(request *http.Request) string {
-	for _, source := range b.samplingSources {
+	for _, source := range b.sources.samplingSources {
 		value, _ := requestValue(request, source)
 		if metadata.IsValidTraceParent(value) {
 			return strings.Split(value, "-")[1]
@@ -224,7 +224,7 @@ func (b *Builder) ShedGroup(x *Exchange) uint64 {
 	var hash maphash.Hash
 	hash.SetSeed(shedGroupSeed)
 	maphash.WriteComparable(&hash, x.kserveMetadata)
-	for _, source := range b.requestAttributes {
+	for _, source := range b.sources.requestAttributes {
 		if source.Field != "" {
 			continue
 		}

@@ -24,11 +24,11 @@ func hasKServeProfile(e *Event) bool {
 
 // isDroppedByKServe reports whether the kserve profile drops an event because it would lack its body.
 func (b *Builder) isDroppedByKServe(x *Exchange, c *content) bool {
-	if !b.usesKServeProfile() {
+	if !b.settings.usesKServeProfile() {
 		return false
 	}
 	// Under a ban, an LLM call still has its events, for the token counts.
-	if ban := b.payloadBan(); ban == OmittedSettings || !x.decoder.HasMetadata() {
+	if ban := b.settings.payloadBan(); ban == OmittedSettings || !x.decoder.HasMetadata() {
 		c.omitByPolicy(ban)
 	}
 	return c.omittedReason != ""
@@ -37,7 +37,7 @@ func (b *Builder) isDroppedByKServe(x *Exchange, c *content) bool {
 // keepGRPCFrames undoes the unwrapping of a gRPC message for the kserve profile, whose subscribers expect the length
 // prefix. The body must not be omitted.
 func (b *Builder) keepGRPCFrames(c *content, body *Body) {
-	if b.usesKServeProfile() && body.IsGRPC() {
+	if b.settings.usesKServeProfile() && body.IsGRPC() {
 		c.data = body.Data
 		c.contentType = body.ContentType
 	}

@@ -37,18 +37,18 @@ func newPseudonymizer(settings *agentconfig.Settings, pod Pod) *redaction.Pseudo
 }
 
 // pseudonymize applies redact.pseudonyms to an event, whose body source describes. The results are as for
-// Builder.redact.
-func (b *Builder) pseudonymize(
+// eventRedactor.redact.
+func (r *eventRedactor) pseudonymize(
 	e *Event, source rewrite.Source, request *redactedRequest,
 ) (_ *Event, omittedReason string) {
-	recording := *b
-	recording.pseudonymizer = b.pseudonymizer.Recording(&request.ids)
-	b = &recording
-	b.recordIDs(e, request)
-	replaced, err := b.pseudonymizer.Body(source, int(b.settings.LargestBody()))
+	recording := *r
+	recording.pseudonymizer = r.pseudonymizer.Recording(&request.ids)
+	r = &recording
+	r.recordIDs(e, request)
+	replaced, err := r.pseudonymizer.Body(source, int(r.settings.LargestBody()))
 	body, changed := replaced.Body, replaced.Attributes
 	if err != nil {
-		if e, omittedReason = b.omitUnsafeBody(e, err); e == nil {
+		if e, omittedReason = r.omitUnsafeBody(e, err); e == nil {
 			return nil, omittedReason
 		}
 		body = payload.Body{}
@@ -56,7 +56,7 @@ func (b *Builder) pseudonymize(
 
 	attributes, omitted := splitAttributes(e)
 	if source.IsRequest {
-		isNamed := func(name string) bool { return slices.Contains(b.pseudonymizer.Attributes(), name) }
+		isNamed := func(name string) bool { return slices.Contains(r.pseudonymizer.Attributes(), name) }
 		request.hasAllIDs = (OmittedReason(e) == "" || isShortened(OmittedReason(e))) && !slices.ContainsFunc(omitted, isNamed)
 	}
 	if replaced.IsMasked {
@@ -70,16 +70,16 @@ func (b *Builder) pseudonymize(
 	for _, attribute := range attributes {
 		name, value := attribute.Name, attribute.Value
 		path, isFromResponse := strings.CutPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix)
-		if payload.HasWildcard(path) && b.pseudonymizer.Covers(name, path) { // Its pseudonym would name nobody.
+		if payload.HasWildcard(path) && r.pseudonymizer.Covers(name, path) { // Its pseudonym would name nobody.
 			omitted, changed = append(omitted, name), append(changed, name)
 			continue
 		}
 		if name == cloudevent.KServeMetadata {
-			value = b.withoutPseudonymizedHeaders(value)
+			value = r.withoutPseudonymizedHeaders(value)
 		} else if isFromResponse {
-			value = b.pseudonymizer.ResponseField(name, path, value, request.responseField(e, path))
-		} else if isFixed := value == b.settings.Metadata[name]; !isFixed {
-			value = b.pseudonymizer.Attribute(payload.StandsFor(name), cmp.Or(path, bodyTexts[name]), value)
+			value = r.pseudonymizer.ResponseField(name, path, value, request.responseField(e, path))
+		} else if isFixed := value == r.settings.Metadata[name]; !isFixed {
+			value = r.pseudonymizer.Attribute(payload.StandsFor(name), cmp.Or(path, bodyTexts[name]), value)
 		}
 		if value != attribute.Value {
 			changed = append(changed, payload.StandsFor(name))
@@ -97,24 +97,25 @@ func (b *Builder) pseudonymize(
 
 	slices.Sort(changed)
 	changed = slices.Compact(changed)
-	for i := 0; i < len(changed) && b.countRule != nil; i++ {
-		b.countRule(b.pseudonymizer.Rule(changed[i]))
+	for i := 0; i < len(changed) && r.countRule != nil; i++ {
+		r.countRule(r.pseudonymizer.Rule(changed[i]))
 	}
 	kept = addToList(kept, e, cloudevent.Pseudonyms, changed)
-	return New(b.limitAttributes(kept, omitted, e.DataContentType()), e.DataContentType(), body.Data), omittedReason
+	kept = r.policy.limitAttributes(kept, omitted, e.DataContentType())
+	return New(kept, e.DataContentType(), body.Data), omittedReason
 }
 
 // recordIDs notes the IDs that the attributes of e have, because its body may repeat them.
-func (b *Builder) recordIDs(e *Event, request *redactedRequest) {
+func (r *eventRedactor) recordIDs(e *Event, request *redactedRequest) {
 	fields := bodyFields(e)
-	for _, name := range b.pseudonymizer.Attributes() {
-		if value := extension(e, name); value != b.settings.Metadata[name] {
-			b.pseudonymizer.Attribute(name, strings.TrimPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix), value)
+	for _, name := range r.pseudonymizer.Attributes() {
+		if value := extension(e, name); value != r.settings.Metadata[name] {
+			r.pseudonymizer.Attribute(name, strings.TrimPrefix(fields.Get(name), cloudevent.ResponseFieldPrefix), value)
 		}
 	}
 	for name := range fields {
 		for _, path := range request.originals[fields.Get(name)] {
-			b.pseudonymizer.Attribute("", path, extension(e, name))
+			r.pseudonymizer.Attribute("", path, extension(e, name))
 		}
 	}
 }
@@ -173,13 +174,13 @@ func quotesID(e *Event, body payload.Body, reserve func(int) bool, ids *redactio
 }
 
 // withoutPseudonymizedHeaders removes the headers of the named attributes from the metadata extension.
-func (b *Builder) withoutPseudonymizedHeaders(encoded string) string {
+func (r *eventRedactor) withoutPseudonymizedHeaders(encoded string) string {
 	var header http.Header
 	_ = json.Unmarshal([]byte(encoded), &header) // This package has encoded it.
-	for _, name := range b.settings.Redact.Pseudonymized() {
-		source, _ := b.settings.Source(name)
+	for _, name := range r.settings.Redact.Pseudonymized() {
+		source, _ := r.settings.Source(name)
 		for _, headerName := range append(metadata.BuiltInHeaders(name), source.Header) {
-			b.pseudonymizer.Attribute(name, "", header.Get(headerName)) // An error may quote it.
+			r.pseudonymizer.Attribute(name, "", header.Get(headerName)) // An error may quote it.
 			header.Del(headerName)
 		}
 		if source.Baggage != "" {

@@ -288,6 +288,5 @@ func TestRedactionFailsClosed(t *testing.T) {
 func TestPlaceholderDoesNotBecomeTheUserOfAnOversizedEvent(t *testing.T) {
 	builder := builderFor(t, someRules)
 	e, _ := builder.Request(startExchange(builder, chatPath), new(wholeBody(`{"user":"ada@example.com","messages":[]}`)))
-	withoutData, _ := event.OmitData(e, event.OmittedSize)
-	checkEvent(t, builder.KeepClaims(e, withoutData), map[string]string{"userid": "", "sidenoteredacted": "data,userid"})
+	checkEvent(t, builder.Strip(e, event.OmittedSize), map[string]string{"userid": "", "sidenoteredacted": "data,userid"})
 }

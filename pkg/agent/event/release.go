@@ -5,15 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 package event
 
-import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
-
 // ReleaseRequest frees the data of a finished request whose event has yet to be built. The event keeps the attributes
 // that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
 func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
 	body.omitForMemory()
-	reader := *b
-	reader.fieldPaths = b.FieldPaths()
-	c := reader.decodeRequest(exchange, body)
+	decoder := *b.decoder
+	decoder.fieldPaths = b.FieldPaths()
+	c := decoder.decodeRequest(exchange, body)
 	body.ScannedClaims = new(c.claims)
 	return int64(len(c.claims.User.Value)+len(c.claims.Session.Value)) + body.releaseData(&c)
 }
@@ -22,9 +20,9 @@ func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes 
 // the same.
 func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retainedBytes int64) {
 	response.omitForMemory()
-	reader := *b
-	reader.settings.Payload = agentconfig.PayloadNone // Merge a stream only for its fields.
-	c := reader.decodeResponse(exchange, response)
+	decoder := *b.decoder
+	decoder.sendsMergedBody = false // Merge a stream only for its fields.
+	c := decoder.decodeResponse(exchange, response)
 	response.Stream = nil
 	return response.releaseData(&c)
 }

@@ -79,9 +79,28 @@ func (x *Exchange) Origin() Origin {
 	return x.origin
 }
 
+// restrictor makes an event that other settings have built comply with its own. An event whose Origin has the
+// restrictor's digest complies already, so that digest must cover every setting that the restrictor applies.
+type restrictor struct {
+	settings *eventSettings
+	policy   *attributePolicy
+	sources  *attributeSources
+	redactor *eventRedactor
+	pod      Pod
+	// origin is that of the events that comply, without the fields that depend on the request.
+	origin Origin
+}
+
+func newRestrictor(
+	settings *eventSettings, policy *attributePolicy, sources *attributeSources, redactor *eventRedactor, pod Pod,
+) *restrictor {
+	origin := newOrigin(&settings.Settings, pod.IsUnconfirmed)
+	return &restrictor{settings: settings, policy: policy, sources: sources, redactor: redactor, pod: pod, origin: origin}
+}
+
 // Permits reports whether an event is known to comply with b's settings. Any other must pass Restrict.
 func (b *Builder) Permits(e *Event, origin Origin) bool {
-	return origin.Restrictions == b.origin.Restrictions || KindOf(e.Type()).IsStatus
+	return origin.Restrictions == b.restrictor.origin.Restrictions || KindOf(e.Type()).IsStatus
 }
 
 // Restricted is the result of [Builder.Restrict].
@@ -98,7 +117,11 @@ type Restricted struct {
 // its sequence number, which the copy keeps: an event that is no longer wanted at all only loses its body, because a
 // gap would look like a loss.
 func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
-	result := Restricted{Origin: b.origin}
+	return b.restrictor.restrict(e, origin)
+}
+
+func (r *restrictor) restrict(e *Event, origin Origin) Restricted {
+	result := Restricted{Origin: r.origin}
 	result.Origin.Headers, result.Origin.Originals = origin.Headers, origin.Originals
 
 	kind := KindOf(e.Type())
@@ -106,84 +129,84 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 		e = &Event{Context: e.Context} // Its data is built again, from the attributes that remain.
 	}
 
-	ban := b.findBan(e, origin)
+	ban := r.findBan(e, origin)
 	if ban != "" && (len(e.Data()) > 0 || OmittedReason(e) == OmittedSampling) {
 		result.Omitted = ban
 		withoutData, ok := OmitData(e, ban)
 		if !ok {
 			return result
 		}
-		e = b.KeepClaims(e, withoutData) // Only the ID of a response stays.
+		e = r.policy.keepClaims(e, withoutData) // Only the ID of a response stays.
 	}
-	e = b.restrictAttributes(e, origin, ban != "")
+	e = r.restrictAttributes(e, origin, ban != "")
 
 	// Redacting twice could change a placeholder, or omit the body of a failure for no reason.
-	if !b.isRedacted(origin) {
+	if !r.isRedacted(origin) {
 		hadData := len(e.Data()) > 0
 		var ok bool
-		if e, ok = b.Redact(e, origin); !ok || (hadData && len(e.Data()) == 0) {
+		if e, ok = r.redactor.redactAgain(e, origin); !ok || (hadData && len(e.Data()) == 0) {
 			result.Omitted = OmittedRedaction
 		}
 	}
 	if kind.IsSummary {
-		e.DataEncoded = b.usageData(e)
+		e.DataEncoded = usageData(e, r.settings)
 	}
 	result.Event = e
 	return result
 }
 
-// isRedacted reports whether an event has passed b's rules, with their exceptions or without them.
-func (b *Builder) isRedacted(origin Origin) bool {
-	if origin.Redaction == b.origin.Redaction {
+// isRedacted reports whether an event has passed r's rules, with their exceptions or without them.
+func (r *restrictor) isRedacted(origin Origin) bool {
+	if origin.Redaction == r.origin.Redaction {
 		return true
 	}
-	return origin.Redaction == digest(b.settings.Redact.Merged())
+	return origin.Redaction == digest(r.settings.Redact.Merged())
 }
 
-// findBan returns the Omitted* reason if b's settings forbid the body of e, and otherwise an empty string.
-func (b *Builder) findBan(e *Event, origin Origin) string {
+// findBan returns the Omitted* reason if r's settings forbid the body of e, and otherwise an empty string.
+func (r *restrictor) findBan(e *Event, origin Origin) string {
 	excludedMode := agentconfig.ModeRequest
 	if cloudevent.Kind(e.Type()) == cloudevent.KindRequest {
 		excludedMode = agentconfig.ModeResponse
 	}
 	path, err := url.PathUnescape(e.Subject())
-	isSelected, _ := b.settings.Paths.Match(path)
-	isPathUnknown := (err != nil || path == "") && len(b.settings.Paths) > 0
+	isSelected, _ := r.settings.Paths.Match(path)
+	isPathUnknown := (err != nil || path == "") && len(r.settings.Paths) > 0
 
 	switch {
-	case b.settings.Mode == excludedMode && KindOf(e.Type()).HasBody, !isSelected, isPathUnknown:
+	case r.settings.Mode == excludedMode && KindOf(e.Type()).HasBody, !isSelected, isPathUnknown:
 		return OmittedPolicy
-	case slices.ContainsFunc(b.settings.OptOutHeaders, origin.hasHeader):
+	case slices.ContainsFunc(r.settings.OptOutHeaders, origin.hasHeader):
 		return OmittedPolicy
 	default:
-		return b.payloadBan()
+		return r.settings.payloadBan()
 	}
 }
 
-// restrictAttributes returns a copy of e without the attributes that b's settings no longer list, or deny. If isBanned,
-// it also removes those that go with a body. The fixed values of unconfirmed arguments give way to b's.
-func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
+// restrictAttributes returns a copy of e without the attributes that r's settings no longer list, or deny. If isBanned,
+// it also removes those that go with a body. The fixed values of unconfirmed arguments give way to r's.
+func (r *restrictor) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
 	fromBody := bodyFields(e)
 	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.
-	isFromController := b.settings.TemplateID != "" && !b.pod.IsUnconfirmed
-	mayUnlist := isFromController || extension(e, cloudevent.AgentInstance) == b.pod.Instance
+	isFromController := r.settings.TemplateID != "" && !r.pod.IsUnconfirmed
+	mayUnlist := isFromController || extension(e, cloudevent.AgentInstance) == r.pod.Instance
 
 	isForbidden := func(a Attribute) bool {
 		properties, isDefined := cloudevent.Lookup(payload.StandsFor(a.Name))
-		_, isFixed := b.settings.Metadata[a.Name]
+		_, isFixed := r.settings.Metadata[a.Name]
 		switch {
 		case a.Name == cloudevent.Unconfirmed:
 			return origin.IsUnconfirmed && isFromController
 		case isDefined && !properties.IsMetadata:
 			return false
-		case b.isDenied(a.Value), isBanned && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:
+		case r.policy.isDenied(a.Value), isBanned && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:
 			return true
-		case isConfigured(&b.settings, a.Name):
+		case r.settings.isConfigured(a.Name):
 			return false
 		case slices.Contains(origin.Attributes, a.Name):
 			return mayUnlist
 		default:
-			return isDefined && (isBanned || b.hasDeniedSessionHeader(origin, a.Name))
+			return isDefined && (isBanned || r.hasDeniedSessionHeader(origin, a.Name))
 		}
 	}
 
@@ -195,7 +218,7 @@ func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Ev
 		case isForbidden(attribute):
 			forbidden = append(forbidden, attribute.Name)
 		case attribute.Name == cloudevent.KServeMetadata && hasKServeProfile(e) && mayUnlist:
-			kept = appendAttribute(kept, attribute.Name, b.restrictKServeMetadata(attribute.Value))
+			kept = appendAttribute(kept, attribute.Name, r.restrictKServeMetadata(attribute.Value))
 		case attribute.Name != cloudevent.BodyAttributes:
 			kept = append(kept, attribute)
 		}
@@ -208,26 +231,26 @@ func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Ev
 		kept = slices.DeleteFunc(kept, func(a Attribute) bool { return a.Name == cloudevent.KServeAnnotations })
 	}
 	if origin.IsUnconfirmed {
-		kept = append(kept, b.metadataAttributes...)
+		kept = append(kept, r.policy.metadataAttributes...)
 	}
 	if len(fromBody) > 0 {
 		kept = appendAttribute(kept, cloudevent.BodyAttributes, fromBody.Encode())
 	}
-	return New(b.limitAttributes(kept, omitted, e.DataContentType()), e.DataContentType(), e.Data())
+	return New(r.policy.limitAttributes(kept, omitted, e.DataContentType()), e.DataContentType(), e.Data())
 }
 
-// hasDeniedSessionHeader reports whether an attribute may come from a session header that b's settings deny.
-func (b *Builder) hasDeniedSessionHeader(origin Origin, attribute string) bool {
+// hasDeniedSessionHeader reports whether an attribute may come from a session header that r's settings deny.
+func (r *restrictor) hasDeniedSessionHeader(origin Origin, attribute string) bool {
 	return slices.ContainsFunc(metadata.SessionHeaders(), func(header metadata.SessionHeader) bool {
-		_, isDenied := metadata.Denylist(b.settings.DeniedHeaders).Match(header.Name)
+		_, isDenied := metadata.Denylist(r.settings.DeniedHeaders).Match(header.Name)
 		return isDenied && header.Attribute == attribute && origin.hasHeader(header.Name)
 	})
 }
 
-// restrictKServeMetadata removes the headers that b's settings do not log from the metadata extension.
-func (b *Builder) restrictKServeMetadata(encoded string) string {
+// restrictKServeMetadata removes the headers that r's settings do not log from the metadata extension.
+func (r *restrictor) restrictKServeMetadata(encoded string) string {
 	var header http.Header
 	_ = json.Unmarshal([]byte(encoded), &header) // This package has encoded it.
-	restricted, _ := b.formatKServeMetadata(&http.Request{Header: header, Host: header.Get("Host")})
+	restricted, _ := r.sources.formatKServeMetadata(&http.Request{Header: header, Host: header.Get("Host")})
 	return restricted
 }

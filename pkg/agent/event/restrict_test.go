@@ -11,19 +11,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-func builderFor(t *testing.T, settingsYAML string) *Builder {
+func restrictorFor(t *testing.T, settingsYAML string) *restrictor {
 	t.Helper()
 	settings, err := agentconfig.ParseSettings([]byte(settingsYAML))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewBuilder(settings, Pod{})
+	return NewBuilder(settings, Pod{}).restrictor
 }
 
 // With another digest, the events in an earlier release's spool would be redacted twice.
 func TestDigestOfRulesIsTheStoredOne(t *testing.T) {
 	type storedRules struct{ Fields, Values, Patterns []string }
-	got := builderFor(t, "redact: {fields: [salary], values: [email]}").origin.Redaction
+	got := restrictorFor(t, "redact: {fields: [salary], values: [email]}").origin.Redaction
 	if want := digest(storedRules{Fields: []string{"salary"}, Values: []string{"email"}}); got != want {
 		t.Errorf("got the digest %d, want %d", got, want)
 	}
@@ -47,7 +47,7 @@ func TestOnlyANarrowerExceptionRedactsAgain(t *testing.T) {
 		{served, strict, false},
 		{served, keepB, false},
 	} {
-		built, current := builderFor(t, test.built).origin, builderFor(t, test.current)
+		built, current := restrictorFor(t, test.built).origin, restrictorFor(t, test.current)
 		if got := current.isRedacted(built); got != test.isRedacted {
 			t.Errorf("built with %s, sent with %s: got isRedacted %t", test.built, test.current, got)
 		}

@@ -7,17 +7,22 @@ package event
 
 import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 
-func (b *Builder) usesKServeProfile() bool {
-	return b.settings.Profile == agentconfig.ProfileKServe
+// eventSettings adds the decisions that depend on nothing but the settings. All parts of a Builder share one.
+type eventSettings struct {
+	agentconfig.Settings
+}
+
+func (s *eventSettings) usesKServeProfile() bool {
+	return s.Profile == agentconfig.ProfileKServe
 }
 
 // kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
 // of KServe's logger expect every event to have its body. The event counts as lost if the settings ask for a body
 // that the sidecar could not provide. Otherwise the settings or the request caused the omission, and it is filtered.
-func (b *Builder) kserveDropReason(omittedReason string) string {
+func (s *eventSettings) kserveDropReason(omittedReason string) string {
 	switch omittedReason {
 	case OmittedSize:
-		if b.settings.LargestBody() > b.settings.MaxPayloadBytes {
+		if s.LargestBody() > s.MaxPayloadBytes {
 			return LostSize // Nobody has asked for this limit.
 		}
 		return FilteredProfile
@@ -34,14 +39,14 @@ func (b *Builder) kserveDropReason(omittedReason string) string {
 
 // isAlwaysUnpaired reports whether all events are marked as unpaired, because only requests or only responses are
 // logged. It is false for the kserve profile, because KServe's logger does not send that attribute.
-func (b *Builder) isAlwaysUnpaired() bool {
-	logsOneSide := b.settings.Mode == agentconfig.ModeRequest || b.settings.Mode == agentconfig.ModeResponse
-	return logsOneSide && !b.usesKServeProfile()
+func (s *eventSettings) isAlwaysUnpaired() bool {
+	logsOneSide := s.Mode == agentconfig.ModeRequest || s.Mode == agentconfig.ModeResponse
+	return logsOneSide && !s.usesKServeProfile()
 }
 
 // payloadBan returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
-func (b *Builder) payloadBan() string {
-	switch b.settings.Payload {
+func (s *eventSettings) payloadBan() string {
+	switch s.Payload {
 	case agentconfig.PayloadAll:
 		return ""
 	case agentconfig.PayloadUnconfirmed:
@@ -53,13 +58,13 @@ func (b *Builder) payloadBan() string {
 
 // mergesStreams reports whether the settings ask to log a stream as one merged JSON response, even if its raw frames
 // are small enough to log.
-func (b *Builder) mergesStreams() bool {
-	return b.settings.Streams != agentconfig.StreamFrames
+func (s *eventSettings) mergesStreams() bool {
+	return s.Streams != agentconfig.StreamFrames
 }
 
 // isConfigured reports whether the settings define the named attribute, from any source.
-func isConfigured(settings *agentconfig.Settings, name string) bool {
-	_, isMetadata := settings.Metadata[name]
-	_, hasSource := settings.Source(name)
+func (s *eventSettings) isConfigured(name string) bool {
+	_, isMetadata := s.Metadata[name]
+	_, hasSource := s.Source(name)
 	return isMetadata || hasSource
 }

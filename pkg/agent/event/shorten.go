@@ -35,7 +35,7 @@ func OmittedReason(e *Event) string {
 // must be true for e.
 func (b *Builder) Strip(e *Event, reason string) *Event {
 	withoutData, _ := OmitData(e, reason)
-	return b.KeepClaims(e, withoutData)
+	return b.policy.keepClaims(e, withoutData)
 }
 
 // Shorten returns a copy of a large event as it would have been built with the limit maxPayloadBytes. If nothing of the
@@ -54,10 +54,10 @@ func (b *Builder) Shorten(e *Event, reason string) *Event {
 		if reason == OmittedUndeliverable {
 			mergedReason = OmittedSize // Only a large stream is merged to save its event.
 		}
-		b.mergeFrames(&c, decoder, e.Data(), mergedReason)
+		c.mergeFrames(decoder, e.Data(), b.settings.MaxPayloadBytes, mergedReason)
 	}
 	if c.data == nil {
-		b.cut(&c, decoder, e)
+		c.cut(decoder, e, b.settings.MaxPayloadBytes)
 	}
 	if c.data == nil {
 		return b.Strip(e, reason)
@@ -81,15 +81,15 @@ func (b *Builder) Shorten(e *Event, reason string) *Event {
 		decoded := decoder.ResponseMetadata(payload.Body{ContentType: c.contentType, Data: c.data})
 		attributes = appendResponseID(attributes, &decoded)
 	}
-	return New(b.limitAttributes(attributes, omitted, c.contentType), c.contentType, c.data)
+	return New(b.policy.limitAttributes(attributes, omitted, c.contentType), c.contentType, c.data)
 }
 
 // mergeFrames sets c to the merged form of data, if that is an LLM's stream and the result fits.
-func (b *Builder) mergeFrames(c *content, decoder payload.Decoder, data []byte, reason string) {
+func (c *content) mergeFrames(decoder payload.Decoder, data []byte, maxBytes int64, reason string) {
 	if bodyparse.IsOneObject(c.contentType, data) || !decoder.MayDecode(data) {
 		return
 	}
-	options := payload.StreamOptions{ContentType: c.contentType, MaxMergedBytes: b.settings.MaxPayloadBytes}
+	options := payload.StreamOptions{ContentType: c.contentType, MaxMergedBytes: maxBytes}
 	stream := decoder.NewStream(options)
 	stream.Write(data)
 	merged, err := stream.Merged()
@@ -104,8 +104,8 @@ func (b *Builder) mergeFrames(c *content, decoder payload.Decoder, data []byte, 
 
 // cut sets c to the body of e without its media and a chat's older messages, if that fits. A failure otherwise keeps
 // the beginning.
-func (b *Builder) cut(c *content, decoder payload.Decoder, e *Event) {
-	maxBytes, kind := b.settings.MaxPayloadBytes, cloudevent.Kind(e.Type())
+func (c *content) cut(decoder payload.Decoder, e *Event, maxBytes int64) {
+	kind := cloudevent.Kind(e.Type())
 	data, isWhole := e.Data(), false
 	if media.MayContain(data) && extension(e, cloudevent.InferenceHeaderLen) == "" {
 		var history *payload.HistoryCutter

@@ -13,34 +13,97 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
+// attributeSources reads the attributes that the settings take from headers, baggage and fields of a body, and adds
+// them to an Exchange. Together with the user's metadata, they never exceed metadata.MaxTotalBytes.
+type attributeSources struct {
+	settings *eventSettings
+	policy   *attributePolicy
+	// rules tell which numbers must not be scaled.
+	rules *redaction.Redactor
+
+	// requestAttributes are those that events can carry, with canonical header names. fieldPaths repeats their fields.
+	requestAttributes []agentconfig.MappedAttribute
+	fieldPaths        []string
+	// responseAttributes are likewise those from the response. responsePaths and responseHeaders repeat their keys.
+	responseAttributes             []agentconfig.MappedAttribute
+	responsePaths, responseHeaders []string
+	// hasPositionalField and hasPositionalResponseField are true if a neighboring field may name the value at a path.
+	hasPositionalField, hasPositionalResponseField bool
+	// sessionHeaders are the headers, such as X-Session-Id, that become attributes without being configured.
+	sessionHeaders []metadata.SessionHeader
+	kserveHeaders  []string
+	// samplingSources are the request headers that supply the sampling key (sampling.by), in order of precedence.
+	samplingSources []metadata.Source
+	// maxRequestAttributeBytes limits the total size of the attributes from configured headers, session headers and
+	// fields. It is what remains of metadata.MaxTotalBytes after the user's metadata.
+	maxRequestAttributeBytes int
+}
+
+func newAttributeSources(
+	settings *eventSettings, policy *attributePolicy, rules *redaction.Redactor,
+) *attributeSources {
+	s := &attributeSources{
+		settings:                 settings,
+		policy:                   policy,
+		rules:                    rules,
+		sessionHeaders:           sessionHeaders(settings),
+		kserveHeaders:            kserveHeaders(settings),
+		maxRequestAttributeBytes: metadata.MaxTotalBytes - policy.metadataBytes,
+	}
+	s.samplingSources, _ = settings.SamplingSources() // Validated with the settings.
+
+	for _, attribute := range settings.SentAttributes() {
+		attribute.Header = http.CanonicalHeaderKey(attribute.Header)
+		attribute.ResponseHeader = http.CanonicalHeaderKey(attribute.ResponseHeader)
+		if attribute.IsResponse() {
+			s.responseAttributes = append(s.responseAttributes, attribute)
+		} else {
+			s.requestAttributes = append(s.requestAttributes, attribute)
+		}
+		switch {
+		case attribute.Field != "":
+			s.fieldPaths = append(s.fieldPaths, attribute.Field)
+		case attribute.ResponseField != "":
+			s.responsePaths = append(s.responsePaths, attribute.ResponseField)
+		case attribute.ResponseHeader != "":
+			s.responseHeaders = append(s.responseHeaders, attribute.ResponseHeader)
+		}
+	}
+	s.hasPositionalField = slices.ContainsFunc(s.fieldPaths, redaction.IsPositional)
+	s.hasPositionalResponseField = slices.ContainsFunc(s.responsePaths, redaction.IsPositional)
+	s.responsePaths = withIDFields(s.responsePaths)
+	return s
+}
+
 // FieldPaths returns the fields of a request that attributes need. The caller must not modify the result.
 func (b *Builder) FieldPaths() []string {
-	return withIDFields(b.fieldPaths)
+	return withIDFields(b.sources.fieldPaths)
 }
 
 // ResponseSources returns the fields and the headers of a response that attributes need, which must not be modified.
 func (b *Builder) ResponseSources() (paths, headers []string) {
-	return b.responsePaths, b.responseHeaders
+	return b.sources.responsePaths, b.sources.responseHeaders
 }
 
 // sessionHeaders returns the well-known session headers, such as X-Session-Id, that become attributes automatically
 // under these settings. AI coding assistants send such headers.
-func sessionHeaders(settings agentconfig.Settings) []metadata.SessionHeader {
-	if settings.Payload != agentconfig.PayloadAll || settings.Profile == agentconfig.ProfileKServe {
+func sessionHeaders(settings *eventSettings) []metadata.SessionHeader {
+	if settings.Payload != agentconfig.PayloadAll || settings.usesKServeProfile() {
 		return nil
 	}
 	return slices.DeleteFunc(metadata.SessionHeaders(), func(header metadata.SessionHeader) bool {
 		_, isDenied := metadata.Denylist(settings.DeniedHeaders).Match(header.Name)
-		return isDenied || isConfigured(&settings, header.Attribute)
+		return isDenied || settings.isConfigured(header.Attribute)
 	})
 }
 
 // addHeaderAttributes adds the attributes for the tracing and session headers, and for those that the settings name.
-func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
+func (s *attributeSources) addHeaderAttributes(x *Exchange, request *http.Request) {
 	var attributes []Attribute
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
@@ -58,72 +121,72 @@ func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
 	}
 
 	// Add the session headers last, so that the configured headers take priority within the size limit.
-	sources := slices.Clip(b.requestAttributes)
-	for _, header := range b.sessionHeaders {
+	sources := slices.Clip(s.requestAttributes)
+	for _, header := range s.sessionHeaders {
 		hasAttribute := func(source agentconfig.MappedAttribute) bool { return source.Name == header.Attribute }
 		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(sources, hasAttribute) {
 			sources = append(sources, agentconfig.MappedAttribute{Name: header.Attribute, Header: header.Name})
 		}
 	}
 
-	x.requestAttributes, x.remainingBytes = attributes, b.maxRequestAttributeBytes
+	x.requestAttributes, x.remainingBytes = attributes, s.maxRequestAttributeBytes
 	for _, source := range sources {
 		if source.Field != "" {
 			x.omittedAttributes = append(x.omittedAttributes, source.Name)
 		} else {
 			value, isRead := requestValue(request, source.Source)
-			b.addAttribute(x, source, value, isRead)
+			s.addAttribute(x, source, value, isRead)
 		}
 	}
 }
 
 // addFieldAttributes adds the attributes for the fields of a request that could be read.
-func (b *Builder) addFieldAttributes(x *Exchange, values payload.FieldValues) {
-	for _, source := range b.requestAttributes {
+func (s *attributeSources) addFieldAttributes(x *Exchange, values payload.FieldValues) {
+	for _, source := range s.requestAttributes {
 		if value, isRead := values[source.Field]; isRead {
 			x.omittedAttributes = slices.DeleteFunc(x.omittedAttributes, func(name string) bool { return name == source.Name })
-			b.addAttribute(x, source, value, true)
+			s.addAttribute(x, source, value, true)
 		}
 	}
 }
 
 // withResponseAttributes returns a copy of an exchange that also has the attributes from its response. It is a copy
 // because a held request may be read after its response.
-func (b *Builder) withResponseAttributes(exchange *Exchange) *Exchange {
+func (s *attributeSources) withResponseAttributes(exchange *Exchange) *Exchange {
 	x := *exchange
 	x.requestAttributes, x.omittedAttributes = slices.Clip(x.requestAttributes), slices.Clip(x.omittedAttributes)
-	for _, source := range b.responseAttributes {
+	for _, source := range s.responseAttributes {
 		value, isRead := x.responseHeaders[source.ResponseHeader], true
 		if source.ResponseField != "" {
-			value, isRead = b.summarizeField(&x, source.ResponseField)
+			value, isRead = s.summarizeField(&x, source.ResponseField)
 		}
-		b.addAttribute(&x, source, value, isRead)
+		s.addAttribute(&x, source, value, isRead)
 	}
 	exchange.responseValueBytes = exchange.remainingBytes - x.remainingBytes
 	return &x
 }
 
 // summarizeField returns the attribute for a field of the response, which is empty if any of its values is denied.
-func (b *Builder) summarizeField(x *Exchange, path string) (value string, isRead bool) {
+func (s *attributeSources) summarizeField(x *Exchange, path string) (value string, isRead bool) {
 	field, isRead := x.redactedRequest.responseFields[path]
 	value, isSummarized := payload.Summarize(path, field)
 	// No default pattern matches a number, and trying them would cost more than reading the list.
-	isNeverDenied := len(b.settings.DeniedValues) == 0 && metadata.IsNumber(value)
-	if isSummarized && value != field && !isNeverDenied && payload.AnyValue(path, field, b.isDenied) {
+	isNeverDenied := len(s.settings.DeniedValues) == 0 && metadata.IsNumber(value)
+	if isSummarized && value != field && !isNeverDenied && payload.AnyValue(path, field, s.policy.isDenied) {
 		value = ""
 	}
 	return value, isRead && isSummarized
 }
 
 // addAttribute skips an empty or denied value, and lists one as omitted if it is unread, invalid or too large.
-func (b *Builder) addAttribute(x *Exchange, source agentconfig.MappedAttribute, value string, isRead bool) {
+func (s *attributeSources) addAttribute(x *Exchange, source agentconfig.MappedAttribute, value string, isRead bool) {
 	isValid := isRead && metadata.ValidateValue(value) == nil
-	if isValid && (value == "" || b.isDenied(value)) {
+	if isValid && (value == "" || s.policy.isDenied(value)) {
 		return
 	}
 	if isValid && source.Scale != 0 {
 		// A number that redaction will replace stays as it is, because no pattern would match it after scaling.
-		isRedacted := source.Path() != "" && b.redactor.Field(source.Path(), value) != value
+		isRedacted := source.Path() != "" && s.rules.Field(source.Path(), value) != value
 		if !isRedacted || !metadata.IsNumber(value) {
 			value, isValid = metadata.Scale(value, source.Scale)
 		}
@@ -136,7 +199,7 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.MappedAttribute, 
 		entry = "&" + source.Name + "=" + cloudevent.ResponseFieldPrefix + url.QueryEscape(source.ResponseField)
 	}
 	size := metadata.Size(source.Name, value) + len(entry)
-	if !isValid || size > x.remainingBytes-b.bytesToLeave(source) {
+	if !isValid || size > x.remainingBytes-s.bytesToLeave(source) {
 		x.omittedAttributes = append(x.omittedAttributes, source.Name)
 		return
 	}
@@ -147,22 +210,22 @@ func (b *Builder) addAttribute(x *Exchange, source agentconfig.MappedAttribute, 
 
 // bytesToLeave returns the part of the size limit that an attribute must leave to others. Without a part for the
 // response, a client could keep its answer from a Trigger by sending long values.
-func (b *Builder) bytesToLeave(source agentconfig.MappedAttribute) (size int) {
+func (s *attributeSources) bytesToLeave(source agentconfig.MappedAttribute) (size int) {
 	const bytesPerResponseAttribute = 128
 	if source.IsReserved {
 		return 0
 	}
 	if !source.IsResponse() {
-		size = min(bytesPerResponseAttribute*len(b.responseAttributes), metadata.ReservedBytes)
+		size = min(bytesPerResponseAttribute*len(s.responseAttributes), metadata.ReservedBytes)
 	}
-	if slices.ContainsFunc(b.settings.Attributes, func(a agentconfig.MappedAttribute) bool { return a.IsReserved }) {
+	if slices.ContainsFunc(s.settings.Attributes, func(a agentconfig.MappedAttribute) bool { return a.IsReserved }) {
 		size += metadata.ReservedBytes
 	}
 	return size
 }
 
 // kserveHeaders returns the sorted, canonical names of the headers for the metadata extension.
-func kserveHeaders(settings agentconfig.Settings) []string {
+func kserveHeaders(settings *eventSettings) []string {
 	names := slices.Clone(settings.KServeHeaders)
 	for _, attribute := range settings.Attributes {
 		if attribute.Header != "" && !attribute.CountsTokens() { // Only its scale keeps a secret out.
@@ -178,10 +241,10 @@ func kserveHeaders(settings agentconfig.Settings) []string {
 
 // formatKServeMetadata returns the value of the metadata extension, such as {"X-Tenant":["north","south"]}. It skips a
 // header with a denied value. isPartial reports whether a header was too large for the remaining metadata size limit.
-func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, isPartial bool) {
+func (s *attributeSources) formatKServeMetadata(request *http.Request) (encoded string, isPartial bool) {
 	headers := make(map[string][]string)
-	remainingBytes := b.maxRequestAttributeBytes
-	for _, name := range b.kserveHeaders {
+	remainingBytes := s.maxRequestAttributeBytes
+	for _, name := range s.kserveHeaders {
 		values := headerValues(request, name)
 		if len(values) == 0 {
 			continue
@@ -192,7 +255,7 @@ func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, i
 		}
 		if size > remainingBytes {
 			isPartial = true
-		} else if !slices.ContainsFunc(values, b.isDenied) {
+		} else if !slices.ContainsFunc(values, s.policy.isDenied) {
 			headers[name] = values
 			remainingBytes -= size
 		}

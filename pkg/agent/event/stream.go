@@ -13,7 +13,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // streamChunkBytes is how much is decoded between two checks of the memory limit.
@@ -22,27 +21,30 @@ const streamChunkBytes = 16 << 10
 // NewStream returns a decoder for a response that is still arriving. It merges the frames if the event could carry
 // the merged form.
 func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Stream {
+	return b.decoder.newStream(exchange, contentType)
+}
+
+func (d *bodyDecoder) newStream(exchange *Exchange, contentType string) *payload.Stream {
 	options := payload.StreamOptions{ContentType: contentType}
-	if b.canMerge(exchange) {
-		options.MaxMergedBytes = b.settings.LargestBody()
+	if d.canMerge(exchange) {
+		options.MaxMergedBytes = d.settings.LargestBody()
 	}
 	return exchange.decoder.NewStream(options)
 }
 
 // canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an exchange
 // that has a body only if it fails, because failures are not merged. Attributes from its fields need it too.
-func (b *Builder) canMerge(exchange *Exchange) bool {
+func (d *bodyDecoder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
-	sendsBody := exchange.MayKeepBodies() && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() &&
-		b.settings.Mode != agentconfig.ModeRequest
+	sendsBody := exchange.MayKeepBodies() && d.sendsMergedBody
 	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
-	return mayBeLLM && canStream && (sendsBody || len(b.responsePaths) > 0)
+	return mayBeLLM && canStream && (sendsBody || len(d.responsePaths) > 0)
 }
 
 // readResponseMetadata sets c.decoded, and c.stream if the response may be merged. decodeErr is the error from
 // Body.decode.
-func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c *content, decodeErr error) {
+func (d *bodyDecoder) readResponseMetadata(exchange *Exchange, response *Response, c *content, decodeErr error) {
 	body := &response.Body
 	isCapturedInFull := body.IsCapturedInFull()
 	isDecodedInFull := isCapturedInFull && decodeErr == nil
@@ -63,11 +65,11 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		}
 	case outgrewLimit && mayDecode:
 		c.data = nil
-		c.stream = b.NewStream(exchange, c.contentType)
-		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
-	case (b.mergesStreams() || len(b.responsePaths) > 0) && mayDecode && b.canMerge(exchange) && isCapturedInFull &&
-		!bodyparse.IsOneObject(c.contentType, c.data):
-		c.stream = b.NewStream(exchange, c.contentType)
+		c.stream = d.newStream(exchange, c.contentType)
+		isDecodedInFull = decompressInto(c.stream, body) && isCapturedInFull
+	case (d.settings.mergesStreams() || len(d.responsePaths) > 0) && mayDecode && d.canMerge(exchange) &&
+		isCapturedInFull && !bodyparse.IsOneObject(c.contentType, c.data):
+		c.stream = d.newStream(exchange, c.contentType)
 		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
 			c.stream = nil
 		}
@@ -95,7 +97,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 
 // decompressInto decompresses a body into stream chunk by chunk, so the whole result is never in memory. It returns
 // false if memory runs out or decompression fails.
-func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
+func decompressInto(stream *payload.Stream, body *Body) bool {
 	decompressor := NewDecompressor(body.ContentEncoding)
 	defer decompressor.Close()
 	if !body.reserve(decompressor.MemoryBytes()) {
@@ -135,8 +137,8 @@ func reserveForStream(stream *payload.Stream, body *Body, usedBytes int64) bool 
 
 // applyStreamFormat decides how the event carries a successful streamed response. It uses the merged JSON response if
 // there is one, unless the streams setting asks for the raw frames and they fit within the size and memory limits.
-func (b *Builder) applyStreamFormat(response *Response, c *content) {
-	isRequested := b.mergesStreams() && !b.usesKServeProfile()
+func (d *bodyDecoder) applyStreamFormat(response *Response, c *content) {
+	isRequested := d.settings.mergesStreams() && !d.settings.usesKServeProfile()
 	reason := c.omittedReason
 	if reason == OmittedMedia && response.Stream != nil {
 		// The captured frames have lost their base64 media, but response.Stream decoded them intact. Treat the frames as

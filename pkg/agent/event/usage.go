@@ -16,7 +16,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // usageAttributes is what the bodies of an exchange contribute to its usage event. Nothing in it is redacted yet.
@@ -92,31 +91,31 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 	if call.IsAuxiliary() {
 		specific = appendAttribute(specific, cloudevent.Auxiliary, "true")
 	}
-	ban := b.payloadBan()
+	ban := b.settings.payloadBan()
 	if b.pod.IsUnconfirmed || ban == OmittedSettings {
 		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
 	}
 
 	attributes, timestamp := make([]Attribute, 0, typicalAttributeCount), types.FormatTime(response.EndedAt)
-	attributes, omitted := b.appendExchangeAttributes(attributes, exchange, cloudevent.KindUsage, timestamp, specific)
-	e := New(b.limitAttributes(attributes, append(omitted, u.omitted...), contentTypeJSON), contentTypeJSON, nil)
+	attributes, omitted := b.assembler.appendExchangeAttributes(
+		attributes, exchange, cloudevent.KindUsage, timestamp, specific)
+	e := New(b.policy.limitAttributes(attributes, append(omitted, u.omitted...), contentTypeJSON), contentTypeJSON, nil)
 	if ban == "" {
-		e = b.withClaims(e, payload.Claims{User: u.user})
+		e = b.policy.withClaims(e, payload.Claims{User: u.user})
 	}
-	e, _ = b.redact(e, &exchange.redactedRequest, nil, nil)
-	e.DataEncoded = b.usageData(e)
+	e, _ = b.redactor.redact(e, &exchange.redactedRequest, nil, nil)
+	e.DataEncoded = usageData(e, b.settings)
 	return e
 }
 
 // UsageBytes returns the memory to reserve for the usage event of an exchange, with its data.
 func (b *Builder) UsageBytes(x *Exchange) int64 {
 	const dataBytesWithoutMetadata = 512
-	fixedBytes := metadata.MaxTotalBytes - b.maxRequestAttributeBytes
-	return x.EventOverhead(&Body{}) + dataBytesWithoutMetadata + int64(fixedBytes) + x.maxValueBytes
+	return x.EventOverhead(&Body{}) + dataBytesWithoutMetadata + int64(b.policy.metadataBytes) + x.maxValueBytes
 }
 
 // usageData builds the data of a usage event from its attributes alone, so whatever restricts them restricts it too.
-func (b *Builder) usageData(e *Event) []byte {
+func usageData(e *Event, settings *eventSettings) []byte {
 	count := func(name string) int64 {
 		value, _ := strconv.ParseInt(cmp.Or(extension(e, name), "0"), 10, 64) // This package has formatted it.
 		return value
@@ -141,7 +140,7 @@ func (b *Builder) usageData(e *Event) []byte {
 		usage.Outcome = cloudevent.OutcomeCancelled
 	}
 	for name := range extensions(e) {
-		if _, isDefined := cloudevent.Lookup(name); !isDefined || isConfigured(&b.settings, name) {
+		if _, isDefined := cloudevent.Lookup(name); !isDefined || settings.isConfigured(name) {
 			usage.Metadata[name] = extension(e, name)
 		}
 	}
