@@ -7,6 +7,10 @@ package exchange
 
 import (
 	"maps"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
 // OmittedCounts returns the number of events whose body was omitted, keyed by the value of their "omitted" attribute.
@@ -43,28 +47,51 @@ func (r *Recorder) KeptExchanges() uint64 {
 	return r.keptExchanges.Load()
 }
 
-func (r *Recorder) recordExchangeFiltered(reason string) {
-	r.sender.RecordFiltered(reason)
-	r.sender.RecordFiltered(reason)
-}
-
-func (r *Recorder) recordOmitted(reason string) {
+// InFlight returns the number of exchanges that are being recorded, and of connections that are being watched.
+func (r *Recorder) InFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.omittedCounts[reason]++
+	return len(r.inFlight) + len(r.connections)
 }
 
-// recordUnsplit counts a connection whose messages are not logged one by one. Call it once for each connection and
-// event.Unsplit* reason, whether or not the connection has events. Call onClose once the connection has closed.
-func (r *Recorder) recordUnsplit(reason string) (onClose func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.unsplitCounts[reason]++
-	r.openUnsplit++
-	r.hadUnsplit = true
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.openUnsplit--
+// Unbuilt describes the events that have yet to be built and redacted. The Sender does not know of them.
+type Unbuilt struct {
+	Events    int
+	OldestAge time.Duration
+	// Cause is the event.Backlog* cause that they wait for.
+	Cause string
+	// PausedFor is the age of the pause if Cause is event.BacklogSettings.
+	PausedFor time.Duration
+}
+
+// Unbuilt returns a snapshot of the events that have yet to be built.
+func (r *Recorder) Unbuilt() Unbuilt {
+	unbuilt := Unbuilt{Events: int(r.unbuilt.events.Load()), Cause: r.buildCause()}
+	if queuedAt := time.Duration(r.unbuilt.oldest.Load()); queuedAt > 0 && unbuilt.Events > 0 {
+		unbuilt.OldestAge = r.unbuilt.now() - queuedAt
 	}
+	if p := r.pause.Load(); p != nil {
+		unbuilt.Cause, unbuilt.PausedFor = event.BacklogSettings, time.Since(p.startedAt)
+	}
+	return unbuilt
+}
+
+// IsShedding reports whether the backlog is so large that new exchanges may be shed.
+func (r *Recorder) IsShedding() bool {
+	return r.backlog() > memory.FullBacklog
+}
+
+// ShedEvents returns the number of events that were shed, and the OverloadCause at the time of the last one.
+func (r *Recorder) ShedEvents() (count uint64, lastCause string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.shedEvents, r.lastShedCause
+}
+
+// MissingRequests returns how many shed requests no logged exchange represents so far, by UTC date. It covers the day
+// of the latest exchange and the day before. A count falls when an exchange takes over a weight.
+func (r *Recorder) MissingRequests() map[string]int {
+	r.shedWeights.mu.Lock()
+	defer r.shedWeights.mu.Unlock()
+	return maps.Clone(r.shedWeights.missing)
 }

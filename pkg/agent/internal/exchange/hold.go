@@ -73,18 +73,6 @@ func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
 	r.process(request)
 }
 
-// dropHeldRequest frees a held request, which may be nil, and counts it. reason applies if its event was certain.
-func (r *Recorder) dropHeldRequest(request *eventJob, reason string) {
-	if request == nil {
-		return
-	}
-	if !request.info.IsSelected() {
-		reason = event.FilteredSampling
-	}
-	memory.PutBuffer(request.body.Data)
-	r.skip(request, reason)
-}
-
 // takeHeldRequestLocked hands over the held request, or nil if there is none.
 func (x *exchange) takeHeldRequestLocked() *eventJob {
 	if !x.isRequestHeld {
@@ -94,17 +82,6 @@ func (x *exchange) takeHeldRequestLocked() *eventJob {
 	request := x.takeRequestLocked()
 	request.isHeld = true
 	return request
-}
-
-// reclaimHeldRequests frees the bodies of unsampled requests until tryReserve succeeds, and reports whether it did.
-func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
-	for _, x := range r.findInFlight(func(x *exchange) bool { return x.config.holdsRequest(x.info) }) {
-		x.releaseHeldBody()
-		if tryReserve() {
-			return true
-		}
-	}
-	return false
 }
 
 // releaseHeldBody frees the body of an unsampled request, and keeps only what a bodyScanner finds in it. It skips

@@ -26,9 +26,24 @@ func admittedShare(backlog float64) float64 {
 	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
 }
 
-// IsShedding reports whether the backlog is so large that new exchanges may be shed.
-func (r *Recorder) IsShedding() bool {
-	return r.backlog() > memory.FullBacklog
+// backlog returns the backlog by which exchanges are shed.
+func (r *Recorder) backlog() float64 {
+	if r.pause.Load().endsWhenFull() {
+		return 0 // The pause makes room by itself.
+	}
+	return r.sender.Backlog()
+}
+
+// OverloadCause returns the event.Backlog* cause that most of a full buffer waits for.
+func (r *Recorder) OverloadCause() string {
+	switch {
+	case r.pause.Load() != nil:
+		return event.BacklogSettings
+	case r.limiter.BacklogShare(r.unbuilt.bytes.Load()) > memory.OverloadCauseBacklog:
+		return r.buildCause()
+	default:
+		return event.BacklogSink
+	}
 }
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
@@ -85,11 +100,4 @@ func (r *Recorder) recordShedEvent(info *event.Exchange) {
 	defer r.mu.Unlock()
 	r.shedEvents++
 	r.lastShedCause = r.OverloadCause()
-}
-
-// ShedEvents returns the number of events that were shed, and the OverloadCause at the time of the last one.
-func (r *Recorder) ShedEvents() (count uint64, lastCause string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.shedEvents, r.lastShedCause
 }

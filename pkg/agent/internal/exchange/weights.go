@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"maps"
 	"sync"
 	"time"
 
@@ -28,14 +27,6 @@ type shedWeights struct {
 	groups map[uint64]*shedGroup
 	// missing sums the weights that no exchange has taken, by UTC date, for day and for the day before.
 	missing map[string]int
-}
-
-// MissingRequests returns how many shed requests no logged exchange represents so far, by UTC date. It covers the day
-// of the latest exchange and the day before. A count falls when an exchange takes over a weight.
-func (r *Recorder) MissingRequests() map[string]int {
-	r.shedWeights.mu.Lock()
-	defer r.shedWeights.mu.Unlock()
-	return maps.Clone(r.shedWeights.missing)
 }
 
 func utcDate(t time.Time) string {
