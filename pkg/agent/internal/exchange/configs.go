@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -13,10 +14,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
+// configStore holds the settings, and the pause that takes their place until they are known. Only Configure, Pause and
+// Resume change it. It is safe for concurrent use.
+type configStore struct {
+	limiter    *memory.Limiter
+	configured atomic.Pointer[configSnapshot]
+	// pause is nil unless the Recorder is paused.
+	pause atomic.Pointer[pause]
+}
+
 // Configure sets the settings, which must be valid, and the event builder for new exchanges. In-flight exchanges are
 // not affected.
 func (r *Recorder) Configure(settings agentconfig.Settings, builder *event.Builder) {
-	r.config.Store(newConfigSnapshot(settings, builder))
+	r.configs.configured.Store(newConfigSnapshot(settings, builder))
 }
 
 // Pause makes the Recorder copy exchanges, but build no event until Resume is called. The settings of that moment then
@@ -40,7 +50,7 @@ func (r *Recorder) Pause(arguments agentconfig.Settings, onFull func()) {
 		withUnsampled = newConfig()
 		withUnsampled.hasConditions = true
 	}
-	r.pause.Store(&pause{
+	r.configs.pause.Store(&pause{
 		arguments:     newConfigSnapshot(arguments, config.builder),
 		config:        config,
 		withUnsampled: withUnsampled,
@@ -52,19 +62,19 @@ func (r *Recorder) Pause(arguments agentconfig.Settings, onFull func()) {
 
 // Resume ends a Pause, and reports whether there was one.
 func (r *Recorder) Resume() (wasPaused bool) {
-	p := r.pause.Swap(nil)
+	p := r.configs.pause.Swap(nil)
 	if p != nil {
 		close(p.resumed)
 	}
 	return p != nil
 }
 
-// currentConfig returns the configuration for an exchange that begins now.
-func (r *Recorder) currentConfig() *configSnapshot {
-	switch p := r.pause.Load(); {
+// current returns the configuration for an exchange that begins now.
+func (s *configStore) current() *configSnapshot {
+	switch p := s.pause.Load(); {
 	case p == nil:
-		return r.config.Load()
-	case float64(r.limiter.Committed()) < memory.PausedUnsampledUsage*float64(r.limiter.Limit()):
+		return s.configured.Load()
+	case float64(s.limiter.Committed()) < memory.PausedUnsampledUsage*float64(s.limiter.Limit()):
 		return p.withUnsampled
 	default:
 		return p.config
@@ -72,8 +82,8 @@ func (r *Recorder) currentConfig() *configSnapshot {
 }
 
 // buildCause returns the event.Backlog* cause of a long queue of jobs outside a pause.
-func (r *Recorder) buildCause() string {
-	if r.config.Load().Redact.IsZero() {
+func (s *configStore) buildCause() string {
+	if s.configured.Load().Redact.IsZero() {
 		return event.BacklogCPU
 	}
 	return event.BacklogRedaction

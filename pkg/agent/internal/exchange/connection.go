@@ -103,11 +103,11 @@ func (r *Recorder) newConnection(
 
 // watch starts the connection's goroutine, which ends with the connection at the latest.
 func (c *connection) watch(newSplitter newSplitterFunc) {
-	c.recorder.trackConnection(c)
+	c.recorder.registry.trackConnection(c)
 	stopWatchingClient := context.AfterFunc(c.opening.Context(), c.cancel)
 	go func() {
 		defer close(c.done)
-		defer c.recorder.untrackConnection(c)
+		defer c.recorder.registry.untrackConnection(c)
 		defer stopWatchingClient()
 		c.run(newSplitter)
 	}()
@@ -121,7 +121,9 @@ func (c *connection) setResponse(response *http.Response) {
 // onData records bytes that are about to be forwarded.
 func (c *connection) onData(direction multiplex.Direction, data []byte) {
 	if len(data) > 0 {
-		c.queue.push(chunk{direction: direction, data: data, passedAt: c.recorder.now(), config: c.recorder.currentConfig()})
+		c.queue.push(chunk{
+			direction: direction, data: data, passedAt: c.recorder.now(), config: c.recorder.configs.current(),
+		})
 	}
 }
 
@@ -145,7 +147,7 @@ func (c *connection) stop() {
 }
 
 func (c *connection) run(newSplitter newSplitterFunc) {
-	c.current = chunk{passedAt: c.openedAt, config: c.recorder.currentConfig()}
+	c.current = chunk{passedAt: c.openedAt, config: c.recorder.configs.current()}
 	reservation := c.recorder.limiter.Reserve(0)
 	defer reservation.Release()
 	c.retained = c.recorder.retainedLimiter.Reserve(0)
@@ -196,7 +198,7 @@ func (c *connection) split(splitter *multiplex.Splitter) error {
 		if direction, isClosed := splitter.FirstClose(); isClosed {
 			c.end.isByClient = direction == multiplex.FromClient
 		}
-		c.current = chunk{passedAt: end.endedAt, config: c.recorder.currentConfig()}
+		c.current = chunk{passedAt: end.endedAt, config: c.recorder.configs.current()}
 		err := splitter.Close(end.ending)
 		if end.ending == multiplex.Broken && !c.hasExchanges {
 			c.recordFailedCall()
@@ -263,7 +265,7 @@ func (c *connection) reportUnsplit(reason string) {
 func (c *connection) countUnsplit(reason string) {
 	if !c.unsplitReasons[reason] {
 		c.unsplitReasons[reason] = true
-		context.AfterFunc(c.opening.Context(), c.recorder.recordUnsplit(reason))
+		context.AfterFunc(c.opening.Context(), c.recorder.unsplit.record(reason))
 	}
 }
 
@@ -294,7 +296,7 @@ func (c *connection) startExchange(request *http.Request, receivedAt time.Time, 
 	if x != nil {
 		x.now = now
 		x.cancelUpstream = func() {} // The connection outlives its exchanges.
-		c.recorder.track(x)
+		c.recorder.registry.track(x)
 	}
 	return x
 }
@@ -327,7 +329,7 @@ func (c *connection) MaxPayloadBytes() int64 {
 	if c.recorder.limiter.Exceeds(memory.LargeBodyUsage) {
 		return c.current.config.MaxPayloadBytes
 	}
-	return c.recorder.largestBody(c.current.config)
+	return c.recorder.largeBodies.largestBody(c.current.config)
 }
 
 // Retain implements multiplex.Observer. It reserves size more bytes until the connection ends, if they fit.

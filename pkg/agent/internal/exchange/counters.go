@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"maps"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -15,43 +14,33 @@ import (
 
 // OmittedCounts returns the number of events whose body was omitted, keyed by the value of their "omitted" attribute.
 func (r *Recorder) OmittedCounts() map[string]uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return maps.Clone(r.omittedCounts)
+	return r.worker.omittedCounts()
 }
 
 // UnsplitCounts returns the number of connections whose messages were not logged one by one, keyed by the
 // event.Unsplit* reason. A gRPC call counts as a connection.
 func (r *Recorder) UnsplitCounts() map[string]uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return maps.Clone(r.unsplitCounts)
+	return r.unsplit.counts()
 }
 
 // TakeUnsplit reports whether a connection whose messages are not logged one by one was open since the previous call.
 func (r *Recorder) TakeUnsplit() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	hadUnsplit := r.hadUnsplit
-	r.hadUnsplit = r.openUnsplit > 0
-	return hadUnsplit
+	return r.unsplit.takeHadOpen()
 }
 
 // OmittedAttributes returns the number of attributes that events have listed in omittedattributes.
 func (r *Recorder) OmittedAttributes() uint64 {
-	return r.omittedAttributes.Load()
+	return r.worker.omittedAttributes.Load()
 }
 
 // KeptExchanges returns the number of unsampled exchanges that a condition of sampling.always has kept.
 func (r *Recorder) KeptExchanges() uint64 {
-	return r.keptExchanges.Load()
+	return r.worker.keptExchanges.Load()
 }
 
 // InFlight returns the number of exchanges that are being recorded, and of connections that are being watched.
 func (r *Recorder) InFlight() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(r.inFlight) + len(r.connections)
+	return r.registry.count()
 }
 
 // Unbuilt describes the events that have yet to be built and redacted. The Sender does not know of them.
@@ -66,11 +55,9 @@ type Unbuilt struct {
 
 // Unbuilt returns a snapshot of the events that have yet to be built.
 func (r *Recorder) Unbuilt() Unbuilt {
-	unbuilt := Unbuilt{Events: int(r.unbuilt.events.Load()), Cause: r.buildCause()}
-	if queuedAt := time.Duration(r.unbuilt.oldest.Load()); queuedAt > 0 && unbuilt.Events > 0 {
-		unbuilt.OldestAge = r.unbuilt.now() - queuedAt
-	}
-	if p := r.pause.Load(); p != nil {
+	unbuilt := Unbuilt{Cause: r.configs.buildCause()}
+	unbuilt.Events, unbuilt.OldestAge = r.queue.unbuilt()
+	if p := r.configs.pause.Load(); p != nil {
 		unbuilt.Cause, unbuilt.PausedFor = event.BacklogSettings, time.Since(p.startedAt)
 	}
 	return unbuilt
@@ -78,20 +65,21 @@ func (r *Recorder) Unbuilt() Unbuilt {
 
 // IsShedding reports whether the backlog is so large that new exchanges may be shed.
 func (r *Recorder) IsShedding() bool {
-	return r.backlog() > memory.FullBacklog
+	return r.shedder.backlog() > memory.FullBacklog
+}
+
+// OverloadCause returns the event.Backlog* cause that most of a full buffer waits for.
+func (r *Recorder) OverloadCause() string {
+	return r.shedder.overloadCause()
 }
 
 // ShedEvents returns the number of events that were shed, and the OverloadCause at the time of the last one.
 func (r *Recorder) ShedEvents() (count uint64, lastCause string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.shedEvents, r.lastShedCause
+	return r.shedder.counts()
 }
 
 // MissingRequests returns how many shed requests no logged exchange represents so far, by UTC date. It covers the day
 // of the latest exchange and the day before. A count falls when an exchange takes over a weight.
 func (r *Recorder) MissingRequests() map[string]int {
-	r.shedWeights.mu.Lock()
-	defer r.shedWeights.mu.Unlock()
-	return maps.Clone(r.shedWeights.missing)
+	return r.shedder.weights.missingByDate()
 }

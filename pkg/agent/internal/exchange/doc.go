@@ -7,7 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 // HTTP or as messages of a WebSocket or a gRPC stream. The package applies the filters and sampling, copies the bodies,
 // and builds the events off the request path.
 //
-// The package uses these terms:
+// # Terms
 //
 //   - A frame is one piece of a streamed response, such as a server-sent event. The frames of an LLM's stream can be
 //     merged into one JSON response. The raw frames are then needed only if the stream fails.
@@ -19,4 +19,31 @@ SPDX-License-Identifier: Apache-2.0
 //   - An exchange is early if it began before the settings were known. Its events wait for the end of the
 //     pause (pause.go), and then get the settings of that moment (early.go).
 //   - A WebSocket or gRPC stream is unsplit if its messages could not be logged as separate exchanges.
+//
+// # Structure
+//
+//	Transport, Observe -> exchange -> jobQueue -> worker -> Sender
+//
+// A [Recorder] starts an exchange for each request, or a connection that splits its messages into exchanges. Both reach
+// the following parts through the Recorder, which has no other state that changes. No part refers to the Recorder.
+//
+//	configStore       the settings, and the pause (configs.go)
+//	loopDetector      the sidecar's token, and when it last came back (loop.go)
+//	shedder           the decision to shed, and the counts and weights of shed exchanges (shed.go, weights.go)
+//	registry          the open exchanges and connections, whose spare memory it can reclaim (registry.go)
+//	largeBodyLimits   how far a body may exceed maxPayloadBytes (large.go)
+//	jobQueue          the finished bodies, with their number, size and age (jobqueue.go)
+//	worker            the jobs that it has taken, and the counts of what their events omit (worker.go)
+//	ledger            the accounting of events that are never built (ledger.go)
+//	unsplitCounter    the counts of unsplit connections (unsplit.go)
+//
+// # Concurrency
+//
+// An exchange has a mutex that protects its bodies and decoders. It moves a finished body to an eventJob, which then
+// belongs to the worker. The state of a connection belongs to its goroutine, which reads from a chunkQueue.
+//
+// registry, shedder, shedWeights, worker, unsplitCounter, chunkQueue and earlyExchange each have a mutex for their own
+// fields. It may be taken while an exchange is locked, so its holder never waits for an exchange. configStore,
+// loopDetector, jobQueue and ledger use atomic operations. Only registry.reclaimFrames waits for the lock of one
+// exchange while that of another may be held.
 package exchange

@@ -63,10 +63,10 @@ func newEarlyExchange(request *http.Request, config *configSnapshot, info *event
 
 // settle gives the job of an early exchange the current settings. It returns the event.Filtered* reason if they exclude
 // the event. Both events of an exchange get the same settings.
-func (r *Recorder) settle(job *eventJob) (filtered string) {
+func (w *worker) settle(job *eventJob) (filtered string) {
 	x := job.early
 	if x.request != nil {
-		x.configure(r.config.Load(), job)
+		x.configure(w.configs.configured.Load(), job)
 	}
 	wasSampled, isRequest := job.info.Sampled, job.response == nil
 	job.info, job.builder = x.info, x.config.builder
@@ -119,7 +119,7 @@ func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
 
 // holdEarlyRequest makes the queued request of an early candidate wait for its response, and reports whether it has
 // taken the job. The job must be settled.
-func (r *Recorder) holdEarlyRequest(job *eventJob) bool {
+func (w *worker) holdEarlyRequest(job *eventJob) bool {
 	if job.response != nil || job.isHeld || job.skipReason != "" || !job.info.IsCandidate {
 		return false
 	}
@@ -127,7 +127,7 @@ func (r *Recorder) holdEarlyRequest(job *eventJob) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.hasEnded {
-		r.dropHeldRequest(job, event.LostMemory)
+		w.ledger.dropHeldRequest(job, event.LostMemory)
 	} else {
 		x.heldRequest = new(*job) // The batch still reads the outbox of the original.
 		x.heldRequest.isHeld = true

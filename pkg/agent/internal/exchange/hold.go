@@ -38,24 +38,24 @@ func (x *exchange) reserveForRequest() *memory.Reservation {
 }
 
 // readHeldRequest decodes the held request of a candidate for the conditions. job is that of the response.
-func (r *Recorder) readHeldRequest(job *eventJob) {
+func (w *worker) readHeldRequest(job *eventJob) {
 	request := job.heldRequest
 	if request == nil || !job.info.IsCandidate {
 		return
 	}
 	if request.early != nil {
-		request.skipReason = cmp.Or(request.skipReason, r.settle(request))
+		request.skipReason = cmp.Or(request.skipReason, w.settle(request))
 	}
 	if request.skipReason == "" || (job.info.IsShed && request.skipReason == event.FilteredSampling) {
 		request.reservation.Commit()
-		r.prepareBody(request)
+		w.prepareBody(request)
 		request.builder.ReadHeldRequest(request.info, request.body)
 	}
 }
 
 // processHeldRequest processes the held request of a response's job, if it still has one. isLogged is false if sampling
 // leaves the exchange no events.
-func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
+func (w *worker) processHeldRequest(job *eventJob, isLogged bool) {
 	request := job.heldRequest
 	if request == nil {
 		return
@@ -70,7 +70,7 @@ func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
 	case !request.reserve(nil):
 		request.skipReason = event.LostMemory
 	}
-	r.process(request)
+	w.process(request)
 }
 
 // takeHeldRequestLocked hands over the held request, or nil if there is none.

@@ -37,7 +37,7 @@ type eventJob struct {
 	early *earlyExchange
 	// outbox is not nil if the job's events must wait for those of earlier jobs. It collects the calls that send them.
 	outbox *[]func()
-	// queuedAt is a result of unbuiltCounter.now.
+	// queuedAt is a result of jobQueue.now.
 	queuedAt time.Duration
 }
 

@@ -21,59 +21,72 @@ const maxQueuedJobs = 1 << 16
 // parallelDelay is how long a job must have waited before events are built in parallel, which costs more CPU time.
 const parallelDelay = 10 * time.Millisecond
 
-// unbuiltCounter counts the jobs from their entry into the queue until their events are handed over. It is safe for
-// concurrent use.
-type unbuiltCounter struct {
+// jobQueue passes jobs from the exchanges to the worker, which is its only consumer. It counts each job from its entry
+// until its events are handed over. It is safe for concurrent use.
+type jobQueue struct {
+	limiter *memory.Limiter
+	ledger  *ledger
+	jobs    chan *eventJob
+
 	events, bytes atomic.Int64
 	// oldest is when the job at the head of the queue was queued, as the time since epoch, or 0 if there is none.
 	oldest atomic.Int64
 	epoch  time.Time
 }
 
-func (c *unbuiltCounter) now() time.Duration { return max(time.Since(c.epoch), 1) }
+func (q *jobQueue) now() time.Duration { return max(time.Since(q.epoch), 1) }
 
-func (c *unbuiltCounter) setOldest(queuedAt time.Duration) { c.oldest.Store(int64(queuedAt)) }
+func (q *jobQueue) setOldest(queuedAt time.Duration) { q.oldest.Store(int64(queuedAt)) }
 
-func (c *unbuiltCounter) add(events, bytes int64) {
-	c.events.Add(events)
-	c.bytes.Add(bytes)
+func (q *jobQueue) add(events, bytes int64) {
+	q.events.Add(events)
+	q.bytes.Add(bytes)
+}
+
+// unbuilt returns the number of jobs, and the age of the oldest.
+func (q *jobQueue) unbuilt() (events int, oldestAge time.Duration) {
+	events = int(q.events.Load())
+	if queuedAt := time.Duration(q.oldest.Load()); queuedAt > 0 && events > 0 {
+		oldestAge = q.now() - queuedAt
+	}
+	return events, oldestAge
 }
 
 // enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
 // far as possible. If the memory limit is reached or the queue is full, the event is lost.
-func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) (isQueued bool) {
+func (q *jobQueue) enqueue(job *eventJob, eventsReservation *memory.Reservation) (isQueued bool) {
 	if job.reserve(eventsReservation) {
-		job.queuedAt = r.unbuilt.now()
-		r.unbuilt.add(1, job.reservation.Bytes())
+		job.queuedAt = q.now()
+		q.add(1, job.reservation.Bytes())
 		select {
-		case r.jobs <- job:
+		case q.jobs <- job:
 			return true
 		default:
-			r.unbuilt.add(-1, -job.reservation.Bytes())
+			q.add(-1, -job.reservation.Bytes())
 		}
 	}
 	job.streamReservation.Release()
 	job.usageReservation.Release()
-	r.dropHeldRequest(job.heldRequest, event.LostMemory)
-	r.skip(job, event.LostMemory)
+	q.ledger.dropHeldRequest(job.heldRequest, event.LostMemory)
+	q.ledger.skip(job, event.LostMemory)
 	return false
 }
 
 // takeBatch returns first, and the jobs behind it in the queue that should be built at the same time. Builders reserve
 // their working memory, so too large a batch would cost bodies. A compressed body may need any amount, and ends it.
-func (r *Recorder) takeBatch(first *eventJob) []*eventJob {
+func (q *jobQueue) takeBatch(first *eventJob) []*eventJob {
 	const maxJobs = 256
 	batch := []*eventJob{first}
-	room := min(r.limiter.Limit()/memory.BuildBatchDivisor, r.limiter.FreeWithHeadroom()/memory.BuildBatchFreeDivisor)
-	isParallel := r.unbuilt.now()-first.queuedAt >= parallelDelay && runtime.GOMAXPROCS(0) > 1
-	for isParallel && len(batch) < maxJobs && len(r.jobs) > 0 {
+	room := min(q.limiter.Limit()/memory.BuildBatchDivisor, q.limiter.FreeWithHeadroom()/memory.BuildBatchFreeDivisor)
+	isParallel := q.now()-first.queuedAt >= parallelDelay && runtime.GOMAXPROCS(0) > 1
+	for isParallel && len(batch) < maxJobs && len(q.jobs) > 0 {
 		for job := batch[len(batch)-1]; job != nil; job = job.heldRequest {
 			room -= job.reservation.Bytes() + job.streamReservation.Bytes() + job.body.PackedBytes
 			if room <= 0 || job.body.IsCompressed() || job.body.MessageEncoding != "" {
 				return batch
 			}
 		}
-		batch = append(batch, <-r.jobs)
+		batch = append(batch, <-q.jobs)
 	}
 	return batch
 }

@@ -10,17 +10,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-// largestBody returns the size of the largest body that config and the memory limit allow.
-func (r *Recorder) largestBody(config *configSnapshot) int64 {
-	return max(min(config.LargestBody(), r.limiter.Limit()/memory.LargeBodyDivisor), config.MaxPayloadBytes)
+// largeBodyLimits decides how far a body may exceed maxPayloadBytes. It has no state of its own.
+type largeBodyLimits struct {
+	sender  Sender
+	limiter *memory.Limiter
 }
 
-// roomForLargeBody returns how many more bytes a large body may take now. It may be negative.
-func (r *Recorder) roomForLargeBody() int64 {
-	if r.sender.Backlog() > memory.LargeBodyBacklog {
+// largestBody returns the size of the largest body that config and the memory limit allow.
+func (l *largeBodyLimits) largestBody(config *configSnapshot) int64 {
+	return max(min(config.LargestBody(), l.limiter.Limit()/memory.LargeBodyDivisor), config.MaxPayloadBytes)
+}
+
+// availableBytes returns how many more bytes a large body may take now. It may be negative.
+func (l *largeBodyLimits) availableBytes() int64 {
+	if l.sender.Backlog() > memory.LargeBodyBacklog {
 		return 0
 	}
-	return min(r.limiter.Share(memory.LargeBodyUsage)-r.limiter.Committed(), r.limiter.Limit()/memory.LargeBodyDivisor)
+	return min(l.limiter.Share(memory.LargeBodyUsage)-l.limiter.Committed(), l.limiter.Limit()/memory.LargeBodyDivisor)
 }
 
 // outgrowsLimit reports whether the body exceeds a maxBytes that can still be raised, with the next chunk or by its
@@ -36,13 +42,13 @@ func (b *bodyBuffer) raiseLimit(chunk []byte) {
 		return
 	}
 	size := max(b.contentLength, b.Size+int64(len(chunk)))
-	recorder := b.exchange.recorder
-	largest, previous := recorder.largestBody(b.exchange.config), b.maxBytes
+	limits := b.exchange.recorder.largeBodies
+	largest, previous := limits.largestBody(b.exchange.config), b.maxBytes
 	b.isLimitFinal = true
 	if size > largest {
 		return
 	}
-	if size-int64(cap(b.Data)) > recorder.roomForLargeBody() {
+	if size-int64(cap(b.Data)) > limits.availableBytes() {
 		b.LacksRoom = true
 		return
 	}
@@ -75,8 +81,8 @@ func (x *exchange) raiseResponseLimitLocked(chunk []byte) {
 func (x *exchange) limitMergedResponseLocked() {
 	stream := x.responseDecoder.stream
 	if x.config.AllowsLargeBodies && stream.MemoryBytes() > x.config.MaxPayloadBytes {
-		limit := x.recorder.largestBody(x.config)
-		if x.recorder.roomForLargeBody() <= 0 {
+		limit := x.recorder.largeBodies.largestBody(x.config)
+		if x.recorder.largeBodies.availableBytes() <= 0 {
 			limit = x.config.MaxPayloadBytes
 		}
 		stream.LowerMergedLimit(limit)

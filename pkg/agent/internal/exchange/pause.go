@@ -50,8 +50,8 @@ func (p *pause) endsWhenFull() bool {
 }
 
 // waitForResume collects the jobs of a pause, and returns them when it ends or ctx is done.
-func (r *Recorder) waitForResume(ctx context.Context) []*eventJob {
-	p := r.pause.Load()
+func (w *worker) waitForResume(ctx context.Context) []*eventJob {
+	p := w.configs.pause.Load()
 	if p == nil {
 		return nil
 	}
@@ -61,15 +61,15 @@ func (r *Recorder) waitForResume(ctx context.Context) []*eventJob {
 			return p.takeJobs()
 		case <-ctx.Done():
 			return p.takeJobs()
-		case job := <-r.jobs:
+		case job := <-w.queue.jobs:
 			if len(p.jobs) == 0 {
-				r.unbuilt.setOldest(job.queuedAt)
+				w.queue.setOldest(job.queuedAt)
 			}
 			p.add(job)
-			for len(r.jobs) > 0 {
-				p.add(<-r.jobs)
+			for len(w.queue.jobs) > 0 {
+				p.add(<-w.queue.jobs)
 			}
-			r.relievePause(p)
+			w.relievePause(p)
 		}
 	}
 }
@@ -129,38 +129,38 @@ func (p *pause) takeJobs() []*eventJob {
 }
 
 // relievePause gives up as few bodies as it must, and ends the pause if that is not enough.
-func (r *Recorder) relievePause(p *pause) {
-	for r.limiter.Exceeds(memory.PausedBodyUsage) && r.pause.Load() != nil {
+func (w *worker) relievePause(p *pause) {
+	for w.limiter.Exceeds(memory.PausedBodyUsage) && w.configs.pause.Load() != nil {
 		job := p.takeLargest()
 		if job == nil {
 			break
 		}
 		before := job.reservation.Bytes()
-		r.releaseBody(job)
-		r.unbuilt.bytes.Add(job.reservation.Bytes() - before)
+		w.releaseBody(job)
+		w.queue.add(0, job.reservation.Bytes()-before)
 	}
 
-	isFull := r.limiter.Backlog() > memory.EndPauseBacklog || r.limiter.Exceeds(memory.EndPauseUsage)
-	if isFull && p.endsWhenFull() && len(r.jobs) == 0 { // A further job may have a body to give up.
+	isFull := w.limiter.Backlog() > memory.EndPauseBacklog || w.limiter.Exceeds(memory.EndPauseUsage)
+	if isFull && p.endsWhenFull() && len(w.queue.jobs) == 0 { // A further job may have a body to give up.
 		p.onFull()
 	}
 }
 
 // releaseBody frees the bodies of a job, and keeps what its events need of them.
-func (r *Recorder) releaseBody(job *eventJob) {
+func (w *worker) releaseBody(job *eventJob) {
 	defer func() {
 		if recover() != nil {
-			r.panics.Log("recovered from a panic while giving up a body")
+			w.panics.Log("recovered from a panic while giving up a body")
 		}
 	}()
 
 	if job.heldRequest != nil {
-		r.releaseBody(job.heldRequest)
+		w.releaseBody(job.heldRequest)
 	}
 	if job.bodyBytes() <= maxKeptBodyBytes {
 		return
 	}
-	r.prepareBody(job)
+	w.prepareBody(job)
 	var retainedBytes int64
 	if job.response == nil {
 		retainedBytes = job.builder.ReleaseRequest(job.info, job.body)

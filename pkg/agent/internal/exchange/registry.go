@@ -5,33 +5,51 @@ SPDX-License-Identifier: Apache-2.0
 
 package exchange
 
-import "maps"
+import (
+	"maps"
+	"sync"
+)
 
-func (r *Recorder) track(x *exchange) {
+// registry holds the exchanges that are being recorded, until their events are queued, and the connections that are
+// being watched. It can abort them, and reclaim their spare memory. It is safe for concurrent use.
+type registry struct {
+	// mu guards the maps. The lock of an exchange is never taken while mu is held.
+	mu          sync.Mutex
+	inFlight    map[*exchange]struct{}
+	connections map[*connection]struct{}
+}
+
+func (r *registry) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.inFlight) + len(r.connections)
+}
+
+func (r *registry) track(x *exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.inFlight[x] = struct{}{}
 }
 
-func (r *Recorder) untrack(x *exchange) {
+func (r *registry) untrack(x *exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.inFlight, x)
 }
 
-func (r *Recorder) trackConnection(c *connection) {
+func (r *registry) trackConnection(c *connection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.connections[c] = struct{}{}
 }
 
-func (r *Recorder) untrackConnection(c *connection) {
+func (r *registry) untrackConnection(c *connection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.connections, c)
 }
 
-func (r *Recorder) findInFlight(matches func(*exchange) bool) []*exchange {
+func (r *registry) findInFlight(matches func(*exchange) bool) []*exchange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var exchanges []*exchange
@@ -43,8 +61,8 @@ func (r *Recorder) findInFlight(matches func(*exchange) bool) []*exchange {
 	return exchanges
 }
 
-// AbortAll cancels the exchanges that are being recorded and queues their events. It stops watching connections.
-func (r *Recorder) AbortAll() {
+// abortAll implements [Recorder.AbortAll].
+func (r *registry) abortAll() {
 	r.mu.Lock()
 	connections := maps.Clone(r.connections)
 	r.mu.Unlock()
@@ -67,7 +85,7 @@ func (r *Recorder) AbortAll() {
 //
 // It waits for the lock of each such stream. The caller may hold the lock of one exchange, provided that its
 // mayHaveFrames is false. No one starts to wait for that exchange then, so the waits cannot form a cycle.
-func (r *Recorder) reclaimFrames(tryReserve func() bool) bool {
+func (r *registry) reclaimFrames(tryReserve func() bool) bool {
 	for _, x := range r.findInFlight(func(x *exchange) bool { return x.mayHaveFrames.Load() }) {
 		x.releaseFrames()
 		if tryReserve() {
@@ -78,7 +96,7 @@ func (r *Recorder) reclaimFrames(tryReserve func() bool) bool {
 }
 
 // reclaimHeldRequests frees the bodies of unsampled requests until tryReserve succeeds, and reports whether it did.
-func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
+func (r *registry) reclaimHeldRequests(tryReserve func() bool) bool {
 	for _, x := range r.findInFlight(func(x *exchange) bool { return x.config.holdsRequest(x.info) }) {
 		x.releaseHeldBody()
 		if tryReserve() {

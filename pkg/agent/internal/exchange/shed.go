@@ -8,6 +8,7 @@ package exchange
 import (
 	"math"
 	"math/rand/v2"
+	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -26,21 +27,37 @@ func admittedShare(backlog float64) float64 {
 	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
 }
 
-// backlog returns the backlog by which exchanges are shed.
-func (r *Recorder) backlog() float64 {
-	if r.pause.Load().endsWhenFull() {
-		return 0 // The pause makes room by itself.
-	}
-	return r.sender.Backlog()
+// shedder decides which exchanges are shed under overload. It counts their events as lost, and passes their sampling
+// weights to later exchanges. It is safe for concurrent use.
+type shedder struct {
+	sender  Sender
+	limiter *memory.Limiter
+	configs *configStore
+	queue   *jobQueue
+	ledger  *ledger
+	weights shedWeights
+
+	// mu guards the fields below.
+	mu         sync.Mutex
+	shedEvents uint64
+	lastCause  string
 }
 
-// OverloadCause returns the event.Backlog* cause that most of a full buffer waits for.
-func (r *Recorder) OverloadCause() string {
+// backlog returns the backlog by which exchanges are shed.
+func (s *shedder) backlog() float64 {
+	if s.configs.pause.Load().endsWhenFull() {
+		return 0 // The pause makes room by itself.
+	}
+	return s.sender.Backlog()
+}
+
+// overloadCause implements [Recorder.OverloadCause].
+func (s *shedder) overloadCause() string {
 	switch {
-	case r.pause.Load() != nil:
+	case s.configs.pause.Load() != nil:
 		return event.BacklogSettings
-	case r.limiter.BacklogShare(r.unbuilt.bytes.Load()) > memory.OverloadCauseBacklog:
-		return r.buildCause()
+	case s.limiter.BacklogShare(s.queue.bytes.Load()) > memory.OverloadCauseBacklog:
+		return s.configs.buildCause()
 	default:
 		return event.BacklogSink
 	}
@@ -49,55 +66,68 @@ func (r *Recorder) OverloadCause() string {
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
 // events fit in memory. If they do, it returns true even for a shed exchange whose outcome must still be observed: for
 // its usage event, or because it is unsampled, and so counts as lost only if it fails or matches a condition.
-func (r *Recorder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
-	if hasMemory && rand.Float64() < admittedShare(r.backlog()) {
+func (s *shedder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
+	if hasMemory && rand.Float64() < admittedShare(s.backlog()) {
 		if !config.isEarly { // The settings that it will get may put it in another group.
-			r.shedWeights.passTo(info, config.builder)
+			s.weights.passTo(info, config.builder)
 		}
 		return true
 	}
 
 	info.IsShed = true
-	r.shedWeights.addExchange(info, config.builder)
+	s.weights.addExchange(info, config.builder)
 	if config.UsageEvents {
-		hasMemory = hasMemory && r.limiter.FreeWithHeadroom() > 0 // Open exchanges need the rest to read their tokens.
+		hasMemory = hasMemory && s.limiter.FreeWithHeadroom() > 0 // Open exchanges need the rest to read their tokens.
 	}
 	if hasMemory && !info.IsSelected() {
 		return true
 	}
-	r.recordShedExchange(info, config.Mode)
+	s.recordShedExchange(info, config.Mode)
 	if hasMemory && config.UsageEvents {
 		// It stays selected, and its bodies have no claim to memory.
 		info.Sampled, info.IsCandidate, info.SamplesBodies = false, false, true
 		return true
 	}
-	r.loseUsage(config, event.LostMemory)
+	s.ledger.loseUsage(config, event.LostMemory)
 	return false
+}
+
+// shedUnobserved counts all events of an exchange that cannot be recorded at all.
+func (s *shedder) shedUnobserved(info *event.Exchange, config *configSnapshot) {
+	s.weights.addExchange(info, config.builder)
+	s.recordShedExchange(info, config.Mode)
+	s.ledger.loseUsage(config, event.LostMemory)
 }
 
 // recordShedExchange counts the request and response events of an exchange that is dropped under overload. An event
 // that the settings exclude anyway counts as filtered instead of lost.
-func (r *Recorder) recordShedExchange(info *event.Exchange, mode agentconfig.Mode) {
+func (s *shedder) recordShedExchange(info *event.Exchange, mode agentconfig.Mode) {
 	switch {
 	case mode == agentconfig.ModeResponse:
-		r.sender.RecordFiltered(event.FilteredMode)
+		s.sender.RecordFiltered(event.FilteredMode)
 	case !info.IsSelected():
-		r.sender.RecordFiltered(event.FilteredSampling)
+		s.sender.RecordFiltered(event.FilteredSampling)
 	default:
-		r.recordShedEvent(info)
+		s.recordShedEvent(info)
 	}
 	if mode == agentconfig.ModeRequest {
-		r.sender.RecordFiltered(event.FilteredMode)
+		s.sender.RecordFiltered(event.FilteredMode)
 	} else {
-		r.recordShedEvent(info)
+		s.recordShedEvent(info)
 	}
 }
 
-func (r *Recorder) recordShedEvent(info *event.Exchange) {
-	r.sender.RecordLost(event.LostShed)
-	r.shedWeights.addEvent(info)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.shedEvents++
-	r.lastShedCause = r.OverloadCause()
+func (s *shedder) recordShedEvent(info *event.Exchange) {
+	s.sender.RecordLost(event.LostShed)
+	s.weights.addEvent(info)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shedEvents++
+	s.lastCause = s.overloadCause()
+}
+
+func (s *shedder) counts() (events uint64, lastCause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shedEvents, s.lastCause
 }

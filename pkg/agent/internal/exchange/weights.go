@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -27,6 +28,12 @@ type shedWeights struct {
 	groups map[uint64]*shedGroup
 	// missing sums the weights that no exchange has taken, by UTC date, for day and for the day before.
 	missing map[string]int
+}
+
+func (w *shedWeights) missingByDate() map[string]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.missing)
 }
 
 func utcDate(t time.Time) string {

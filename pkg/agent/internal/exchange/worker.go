@@ -8,8 +8,10 @@ package exchange
 import (
 	"cmp"
 	"context"
+	"maps"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/internal/paniclog"
 )
 
 // Above promptJobsPerSecond, Run waits for collectDelay whenever it has emptied the queue. Events that are built and
@@ -26,21 +29,40 @@ const (
 	collectDelay                         = 2 * time.Millisecond
 )
 
-// Run builds events until ctx is done. It then processes the jobs that are still queued and returns.
-func (r *Recorder) Run(ctx context.Context) {
-	earlyJobs := r.waitForResume(ctx)
-	resumedAt := r.unbuilt.now()
+// worker builds the events of the queued jobs, and hands them to the Sender in the order of the queue. It owns a job
+// from the moment that it takes it, including the jobs that wait for the end of a pause (pause.go).
+type worker struct {
+	sender      Sender
+	limiter     *memory.Limiter
+	panics      *paniclog.Logger
+	configs     *configStore
+	shedder     *shedder
+	registry    *registry
+	largeBodies *largeBodyLimits
+	queue       *jobQueue
+	ledger      *ledger
+
+	omittedAttributes, keptExchanges atomic.Uint64
+	// mu guards omittedByReason.
+	mu              sync.Mutex
+	omittedByReason map[string]uint64
+}
+
+// run implements [Recorder.Run].
+func (w *worker) run(ctx context.Context) {
+	earlyJobs := w.waitForResume(ctx)
+	resumedAt := w.queue.now()
 	processQueued := func(batch ...*eventJob) {
-		r.unbuilt.setOldest(max(batch[0].queuedAt, resumedAt)) // The pause does not count as a slow build.
+		w.queue.setOldest(max(batch[0].queuedAt, resumedAt)) // The pause does not count as a slow build.
 		var size int64
 		for _, job := range batch {
 			size += job.reservation.Bytes()
 		}
-		r.countEarlyWithoutUsage()
-		r.processBatch(batch)
-		r.unbuilt.add(-int64(len(batch)), -size)
-		if len(r.jobs) == 0 {
-			r.unbuilt.setOldest(0)
+		w.ledger.countEarlyWithoutUsage()
+		w.processBatch(batch)
+		w.queue.add(-int64(len(batch)), -size)
+		if len(w.queue.jobs) == 0 {
+			w.queue.setOldest(0)
 		}
 	}
 
@@ -51,19 +73,19 @@ func (r *Recorder) Run(ctx context.Context) {
 	promptJobs := rate.NewLimiter(promptJobsPerSecond, promptJobsBurst)
 	for {
 		select {
-		case job := <-r.jobs:
-			processQueued(r.takeBatch(job)...)
-			if !promptJobs.Allow() && len(r.jobs) == 0 {
+		case job := <-w.queue.jobs:
+			processQueued(w.queue.takeBatch(job)...)
+			if !promptJobs.Allow() && len(w.queue.jobs) == 0 {
 				select {
 				case <-time.After(collectDelay):
 				case <-ctx.Done():
 				}
 			}
 		case <-ctx.Done():
-			for len(r.jobs) > 0 {
-				processQueued(r.takeBatch(<-r.jobs)...)
+			for len(w.queue.jobs) > 0 {
+				processQueued(w.queue.takeBatch(<-w.queue.jobs)...)
 			}
-			r.countEarlyWithoutUsage()
+			w.ledger.countEarlyWithoutUsage()
 			return
 		}
 	}
@@ -71,9 +93,9 @@ func (r *Recorder) Run(ctx context.Context) {
 
 // processBatch builds the events in parallel, and hands them to the Sender, which numbers them, in the order of the
 // batch. One goroutine takes all jobs of an exchange, because its events depend on each other.
-func (r *Recorder) processBatch(batch []*eventJob) {
+func (w *worker) processBatch(batch []*eventJob) {
 	if len(batch) == 1 {
-		r.process(batch[0])
+		w.process(batch[0])
 		return
 	}
 	byExchange := map[*event.Exchange][]*eventJob{}
@@ -91,7 +113,7 @@ func (r *Recorder) processBatch(batch []*eventJob) {
 	for _, jobs := range byExchange {
 		builders.Go(func() error {
 			for _, job := range jobs {
-				r.processAmongOthers(job, &turns)
+				w.processAmongOthers(job, &turns)
 			}
 			return nil
 		})
@@ -106,7 +128,7 @@ func (r *Recorder) processBatch(batch []*eventJob) {
 
 // processAmongOthers is process for a job of a parallel batch. Builders share turns, until one of them gets no working
 // memory. It then takes turns for itself, because the others may hold that memory.
-func (r *Recorder) processAmongOthers(job *eventJob, turns *sync.RWMutex) {
+func (w *worker) processAmongOthers(job *eventJob, turns *sync.RWMutex) {
 	turns.RLock()
 	isAlone, unlock := false, turns.RUnlock
 	defer func() { unlock() }()
@@ -122,25 +144,25 @@ func (r *Recorder) processAmongOthers(job *eventJob, turns *sync.RWMutex) {
 	for j := job; j != nil; j = j.heldRequest {
 		j.body.AwaitTurn = awaitTurn
 	}
-	r.process(job)
+	w.process(job)
 }
 
 // process builds the events of a job and hands them to the Sender.
-func (r *Recorder) process(job *eventJob) {
-	r.processBody(job)
+func (w *worker) process(job *eventJob) {
+	w.processBody(job)
 	if job.response != nil {
-		r.processHeldRequest(job, job.info.IsSelected())
-		r.sendUsage(job)
+		w.processHeldRequest(job, job.info.IsSelected())
+		w.sendUsage(job)
 	}
 }
 
 // processBody sends the event for the job's own body, unless that is skipped. A panic loses only this event.
-func (r *Recorder) processBody(job *eventJob) {
+func (w *worker) processBody(job *eventJob) {
 	defer job.streamReservation.Release()
 	defer func() {
 		if recover() != nil {
-			r.panics.Log("recovered from a panic while building an event; the event is lost")
-			r.skip(job, event.LostPanic)
+			w.panics.Log("recovered from a panic while building an event; the event is lost")
+			w.ledger.skip(job, event.LostPanic)
 		}
 	}()
 
@@ -148,11 +170,11 @@ func (r *Recorder) processBody(job *eventJob) {
 		job.takeEarlyRequest()
 	}
 	if job.heldRequest != nil && job.heldRequest.skipReason == "" {
-		job.response.BeforeEvent = func() { r.processHeldRequest(job, true) }
+		job.response.BeforeEvent = func() { w.processHeldRequest(job, true) }
 	}
 	if job.early != nil {
-		job.skipReason = cmp.Or(job.skipReason, r.settle(job))
-		if r.holdEarlyRequest(job) {
+		job.skipReason = cmp.Or(job.skipReason, w.settle(job))
+		if w.holdEarlyRequest(job) {
 			return
 		}
 	}
@@ -161,11 +183,11 @@ func (r *Recorder) processBody(job *eventJob) {
 	var reason string
 	switch {
 	case job.skipReason == "":
-		r.readHeldRequest(job)
-		r.prepareBody(job)
+		w.readHeldRequest(job)
+		w.prepareBody(job)
 		e, reason = job.buildEvent()
 	case job.info.HasUsageEvent:
-		r.prepareBody(job)
+		w.prepareBody(job)
 		job.builder.ReadForUsage(job.info, job.body, job.response)
 	}
 	if e == nil || reason == event.OmittedSampling {
@@ -175,48 +197,48 @@ func (r *Recorder) processBody(job *eventJob) {
 
 	switch {
 	case e == nil:
-		r.skip(job, reason)
+		w.ledger.skip(job, reason)
 	case job.info.IsShed:
 		job.reservation.Release()
-		r.recordShedEvent(job.info)
+		w.shedder.recordShedEvent(job.info)
 	default:
 		if reason != "" {
-			r.recordOmitted(reason)
+			w.recordOmitted(reason)
 		}
 		if job.response != nil && job.info.IsKept() {
-			r.keptExchanges.Add(1)
+			w.keptExchanges.Add(1)
 		}
 		job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
-		r.send(e, job, job.reservation)
+		w.send(e, job, job.reservation)
 	}
 }
 
-func (r *Recorder) send(e *event.Event, job *eventJob, reservation *memory.Reservation) {
-	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
+func (w *worker) send(e *event.Event, job *eventJob, reservation *memory.Reservation) {
+	w.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
 	if job.outbox == nil {
-		r.sender.Enqueue(e, job.info.Origin(), reservation)
+		w.sender.Enqueue(e, job.info.Origin(), reservation)
 		return
 	}
-	*job.outbox = append(*job.outbox, func() { r.sender.Enqueue(e, job.info.Origin(), reservation) })
+	*job.outbox = append(*job.outbox, func() { w.sender.Enqueue(e, job.info.Origin(), reservation) })
 }
 
 // sendUsage sends the usage event of a response's job, if it has one. Both bodies must have been processed.
-func (r *Recorder) sendUsage(job *eventJob) {
+func (w *worker) sendUsage(job *eventJob) {
 	reservation := job.usageReservation
 	if !job.info.HasUsageEvent {
 		reservation.Release()
 		return
 	}
 	if reservation == nil {
-		reservation = r.limiter.Reserve(0) // The setting has arrived after the exchange.
+		reservation = w.limiter.Reserve(0) // The setting has arrived after the exchange.
 	}
 	lose := func(reason string) {
 		reservation.Release()
-		r.sender.RecordLostUsage(reason, 1)
+		w.sender.RecordLostUsage(reason, 1)
 	}
 	defer func() {
 		if recover() != nil {
-			r.panics.Log("recovered from a panic while building a usage event; the event is lost")
+			w.panics.Log("recovered from a panic while building a usage event; the event is lost")
 			lose(event.LostPanic)
 		}
 	}()
@@ -228,25 +250,31 @@ func (r *Recorder) sendUsage(job *eventJob) {
 		lose(event.LostMemory)
 	default:
 		reservation.MarkUndelivered()
-		r.send(e, job, reservation)
+		w.send(e, job, reservation)
 	}
 }
 
-func (r *Recorder) recordOmitted(reason string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.omittedCounts[reason]++
+func (w *worker) recordOmitted(reason string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.omittedByReason[reason]++
+}
+
+func (w *worker) omittedCounts() map[string]uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.omittedByReason)
 }
 
 // prepareBody makes the body of a job ready to be decoded.
-func (r *Recorder) prepareBody(job *eventJob) {
+func (w *worker) prepareBody(job *eventJob) {
 	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
 		fitsAlone := job.body.AwaitTurn != nil && job.body.AwaitTurn() && tryReserve()
-		return fitsAlone || (job.info.Sampled && r.reclaimFrames(tryReserve))
+		return fitsAlone || (job.info.Sampled && w.registry.reclaimFrames(tryReserve))
 	})
 	// Decompressing or merging a body needs additional memory.
 	if job.body.IsCompressed() || job.body.MessageEncoding != "" {
-		job.body.RoomBytes = r.roomForLargeBody()
+		job.body.RoomBytes = w.largeBodies.availableBytes()
 	}
 	reservedBytes := job.reservation.Bytes()
 	job.body.TryReserve = func(extraBytes int64) bool {
@@ -257,6 +285,6 @@ func (r *Recorder) prepareBody(job *eventJob) {
 		if job.streamReservation == nil {
 			return false
 		}
-		return r.reclaimFrames(tryReserve)
+		return w.registry.reclaimFrames(tryReserve)
 	}
 }
