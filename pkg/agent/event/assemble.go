@@ -29,7 +29,7 @@ type assembler struct {
 	settings *eventSettings
 	policy   *attributePolicy
 	sources  *attributeSources
-	// identityAttributes identify the agent instance and its model.
+	// identityAttributes identify the sidecar instance and its model.
 	identityAttributes []Attribute
 	// kserveAnnotations is the value of the annotations attribute of the kserve profile, or empty.
 	kserveAnnotations string
@@ -92,7 +92,7 @@ func (a *assembler) build(
 	}
 
 	contentType := normalizeContentType(c.contentType)
-	// Label valid JSON that came without a Content-Type as JSON. Model servers parse such a request, but may reject it
+	// Label valid JSON that came without a Content-Type as JSON. Model servers parse that request, but may reject it
 	// if "sidenote replay" sends it again as application/octet-stream.
 	if c.contentType == "" && json.Valid(c.data) && utf8.Valid(c.data) {
 		contentType = contentTypeJSON

@@ -57,7 +57,7 @@ type heldRequest struct {
 }
 
 // ReadHeldRequest decodes the request of a candidate before its response, because a condition can name the attributes
-// that come from it. body must stay unchanged until Request or ReadForUsage has been called for it, or it is dropped.
+// that come from it. body must not change until Request or ReadForUsage has been called for it, or it is dropped.
 func (b *Builder) ReadHeldRequest(exchange *Exchange, body *Body) {
 	const isSent = false
 	c := b.readRequest(exchange, body, isSent)

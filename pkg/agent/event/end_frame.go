@@ -28,7 +28,7 @@ const (
 	grpcWebEndFlag = 0x80
 )
 
-// endFrameWatcher reads the status of a call in gRPC-Web or of a Connect stream. Both answer 200, and put the status in
+// endFrameWatcher reads the status of a call in gRPC-Web or of a Connect stream. Both return 200, and put the status in
 // the last frame of the body. The watcher skips all other frames, so it also reads a body that is not captured.
 type endFrameWatcher struct {
 	endFlag byte
@@ -85,7 +85,7 @@ func (r *Response) ObserveChunk(chunk []byte) {
 }
 
 // observeDecompressed is ObserveChunk for the whole of a body that had a content encoding. If a part is missing, the
-// status stays unknown, which is no failure.
+// status remains unknown, which is no failure.
 func (r *Response) observeDecompressed(data []byte, isWhole bool) {
 	r.ObserveChunk(data)
 	if !isWhole && r.GRPCStatus == "" {

@@ -34,7 +34,7 @@ type Kind struct {
 	HasBody     bool   // The data is a request or a response, which can be shortened or omitted.
 	IsSummary   bool   // The data is built from the attributes.
 	IsStatus    bool   // The event is about the sidecar, so no restriction applies, and it is no backlog.
-	IsBilled    bool   // The event is not shed, and is the last to give up its room.
+	IsBilled    bool   // The event is not shed, and is dropped last when the buffer is full.
 	ShowsHealth bool   // Its acceptance ends an outage. A Broker accepts other kinds if no Trigger matches them.
 }
 

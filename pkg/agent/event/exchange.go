@@ -30,7 +30,7 @@ var allowedQueryPattern = regexp.MustCompile(`^(api-version|version|beta|alt|for
 // Exchange holds what the request event and the response event of one exchange have in common. It does not reference
 // the http.Request, so queued events do not retain the request's headers.
 type Exchange struct {
-	// ID is a random UUID that the agent generates.
+	// ID is a random UUID that the sidecar generates.
 	ID string
 	// Path is the request path as the client sent it, without the query, truncated to metadata.MaxValueBytes.
 	Path string
@@ -50,7 +50,7 @@ type Exchange struct {
 	// SampledRate is the number of exchanges that a sampled one represents, because of sampling and shedding. It is 0
 	// without either.
 	SampledRate int
-	// IsShed is true if the exchange is not logged, because the agent is overloaded.
+	// IsShed is true if the exchange is not logged, because the sidecar is overloaded.
 	IsShed bool
 	// ShedGroup is the Builder.ShedGroup of an exchange that is shed.
 	ShedGroup uint64
@@ -63,7 +63,7 @@ type Exchange struct {
 	HasNoRequest bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
-	// Chain lists a token for each agent whose events led to this exchange, to detect loops. It is empty if Hops is 0.
+	// Chain lists a token for each sidecar whose events led to this exchange, to detect loops. It is empty if Hops is 0.
 	Chain string
 	// RetainedBytes is the memory that the caller keeps for the exchange until its events are built.
 	RetainedBytes int64
@@ -76,7 +76,7 @@ type Exchange struct {
 	isQueryTooLong bool
 	// clientEventID is the request's Ce-Id header, if it is valid.
 	clientEventID string
-	// requestAttributes come from the request's headers and fields. omittedAttributes names those that are invalid, too
+	// requestAttributes come from the request's headers and fields. omittedAttributes lists those that are invalid, too
 	// large or unreadable, which includes all fields until Builder.Request has read them.
 	requestAttributes []Attribute
 	omittedAttributes []string
@@ -113,7 +113,8 @@ type Response struct {
 	Stream *payload.Stream
 	// Status is the HTTP status code, or 0 if the model did not respond.
 	Status int
-	// IsHandshake is true if the response stands for an unsplit connection, whose end is not observed.
+	// IsHandshake is true if the response stands for a connection that is not logged per message, and whose end is not
+	// observed.
 	IsHandshake bool
 	// GRPCStatus is the status of a call in gRPC, gRPC-Web or a Connect stream, or empty if there was none.
 	GRPCStatus string
@@ -217,7 +218,7 @@ func (b *Builder) SamplingKey(request *http.Request) string {
 
 var shedGroupSeed = maphash.MakeSeed()
 
-// ShedGroup returns a hash of the attributes that the logger takes from the headers and the baggage of a request. It
+// ShedGroup returns a hash of the attributes that the settings take from the headers and the baggage of a request. It
 // must be called before any event is built. Settings that list others give other groups, because nothing is known about
 // the values that earlier exchanges had in those.
 func (b *Builder) ShedGroup(x *Exchange) uint64 {

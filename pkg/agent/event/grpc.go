@@ -61,7 +61,7 @@ func parseSingleGRPCMessage(body []byte) (message []byte, isCompressed, ok bool)
 }
 
 // messageHead returns data, a result of Body.decode, unless that is a truncated and compressed message. It then returns
-// the decompressed beginning, which names the model.
+// the decompressed beginning, which contains the name of the model.
 func (b *Body) messageHead(data []byte) []byte {
 	const maxBytes = 4 << 10
 	if len(data) > grpcframe.PrefixBytes && data[0] == 1 { // No protobuf field begins with 1.

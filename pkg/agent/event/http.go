@@ -145,7 +145,7 @@ func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
 	m.body = body
 	m.addHeader("Content-Type", structuredContentType)
 
-	// Repeat the loop detection attributes as headers, so that a receiving agent does not have to parse the body.
+	// Repeat the loop detection attributes as headers, so that a receiving sidecar does not have to parse the body.
 	if hops, ok := extensions(e)[cloudevent.AgentHops].(string); ok {
 		m.addHeader(HopsHeader, hops)
 	}

@@ -22,12 +22,12 @@ func hasKServeProfile(e *Event) bool {
 	return strings.HasPrefix(e.Type(), cloudevent.KServeTypePrefix)
 }
 
-// isDroppedByKServe reports whether the kserve profile drops an event because it would lack its body.
+// isDroppedByKServe reports whether the kserve profile drops an event because its body would be omitted.
 func (b *Builder) isDroppedByKServe(x *Exchange, c *content) bool {
 	if !b.settings.usesKServeProfile() {
 		return false
 	}
-	// Under a ban, an LLM call still has its events, for the token counts.
+	// With payload: None, an LLM call still has its events, for the token counts.
 	if ban := b.settings.payloadBan(); ban == OmittedSettings || !x.decoder.HasMetadata() {
 		c.omitByPolicy(ban)
 	}

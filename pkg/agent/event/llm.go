@@ -39,7 +39,7 @@ func appendResponseID(attributes []Attribute, decoded *payload.Metadata) []Attri
 
 var responseIDSeed = maphash.MakeSeed()
 
-// usageDeduplicator prevents counting the tokens of a background response more than once. A client polls for such a
+// usageDeduplicator prevents counting the tokens of a background response more than once. A client polls for that
 // response, and the server repeats the token usage each time.
 type usageDeduplicator struct {
 	// seenHashes is a direct-mapped cache of hashed response IDs. A new ID evicts the one in its slot, so on average

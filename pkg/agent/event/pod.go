@@ -28,7 +28,7 @@ type Pod struct {
 	IsUnconfirmed bool
 }
 
-// ReadPod reads the environment variables of a sidecar or of queue-proxy. namespace applies if they name none.
+// ReadPod reads the environment variables of a sidecar or of queue-proxy. namespace applies if they specify none.
 //
 // Knative sets the K_ variables in user containers, and the SERVING_ variables in queue-proxy, from where KServe copies
 // them to its agent.

@@ -131,7 +131,7 @@ func withIDFields(paths []string) []string {
 	return paths
 }
 
-// findOriginals notes which IDs in data or among the fields themselves the fields of a body repeat. An event that lacks
+// findOriginals notes which IDs in data or among the fields themselves the fields of a body repeat. An event without
 // the body cannot tell, and the rule may arrive later. prefix is that of the fields in bodyattributes.
 func (x *Exchange) findOriginals(prefix string, fields payload.FieldValues, data []byte) {
 	for path, value := range fields {

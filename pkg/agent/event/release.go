@@ -16,8 +16,8 @@ func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes 
 	return int64(len(c.claims.User.Value)+len(c.claims.Session.Value)) + body.releaseData(&c)
 }
 
-// ReleaseResponse is ReleaseRequest for a response. It also frees response.Stream. The outcome of the exchange stays
-// the same.
+// ReleaseResponse is ReleaseRequest for a response. It also frees response.Stream. The outcome of the exchange does
+// not change.
 func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retainedBytes int64) {
 	response.omitForMemory()
 	decoder := *b.decoder
@@ -27,7 +27,7 @@ func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retai
 	return response.releaseData(&c)
 }
 
-// omitForMemory sets OmittedMemory, unless the event would lack its data anyway.
+// omitForMemory sets OmittedMemory, unless the event would omit its data anyway.
 func (b *Body) omitForMemory() {
 	if b.IsCapturedInFull() && (b.Omitted == "" || isShortened(b.Omitted)) {
 		b.Omitted = OmittedMemory

@@ -105,7 +105,7 @@ func (b *Builder) Permits(e *Event, origin Origin) bool {
 
 // Restricted is the result of [Builder.Restrict].
 type Restricted struct {
-	// Event is nil if the event had to lose its body, which the kserve profile does not allow. It may share the data of
+	// Event is nil if the body had to be omitted, which the kserve profile does not allow. It may share the data of
 	// the original.
 	Event  *Event
 	Origin Origin
@@ -114,8 +114,8 @@ type Restricted struct {
 }
 
 // Restrict returns a copy of an event that was built by other settings, without what b's settings forbid. e must have
-// its sequence number, which the copy keeps: an event that is no longer wanted at all only loses its body, because a
-// gap would look like a loss.
+// its sequence number, which the copy keeps: an event that is no longer wanted at all is sent without its body, because
+// a gap would look like a loss.
 func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	return b.restrictor.restrict(e, origin)
 }
@@ -136,7 +136,7 @@ func (r *restrictor) restrict(e *Event, origin Origin) Restricted {
 		if !ok {
 			return result
 		}
-		e = r.policy.keepClaims(e, withoutData) // Only the ID of a response stays.
+		e = r.policy.keepClaims(e, withoutData) // Only the ID of a response is kept.
 	}
 	e = r.restrictAttributes(e, origin, ban != "")
 
@@ -184,7 +184,7 @@ func (r *restrictor) findBan(e *Event, origin Origin) string {
 }
 
 // restrictAttributes returns a copy of e without the attributes that r's settings no longer list, or deny. If isBanned,
-// it also removes those that go with a body. The fixed values of unconfirmed arguments give way to r's.
+// it also removes those that go with a body. The fixed values of unconfirmed arguments are overridden by r's.
 func (r *restrictor) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
 	fromBody := bodyFields(e)
 	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.

@@ -17,7 +17,7 @@ func (s *eventSettings) usesKServeProfile() bool {
 }
 
 // kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
-// of KServe's logger expect every event to have its body. The event counts as lost if the settings ask for a body
+// of KServe's logger expect every event to have its body. The event is counted as lost if the settings ask for a body
 // that the sidecar could not provide. Otherwise the settings or the request caused the omission, and it is filtered.
 func (s *eventSettings) kserveDropReason(omittedReason string) string {
 	switch omittedReason {

@@ -21,7 +21,8 @@ func (b *Builder) IsLarge(e *Event) bool {
 	return b.settings.AllowsLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
 
-// CanShorten reports whether the data of e is a body, outside the kserve profile, whose subscribers expect it whole.
+// CanShorten reports whether the data of e is a body, outside the kserve profile, whose subscribers expect the complete
+// body.
 func CanShorten(e *Event) bool {
 	return KindOf(e.Type()).HasBody && !hasKServeProfile(e)
 }

@@ -91,7 +91,7 @@ func (b *Builder) ResponseSources() (paths, headers []string) {
 }
 
 // sessionHeaders returns the well-known session headers, such as X-Session-Id, that become attributes automatically
-// under these settings. AI coding assistants send such headers.
+// under these settings. AI coding assistants send these headers.
 func sessionHeaders(settings *eventSettings) []metadata.SessionHeader {
 	if settings.Payload != agentconfig.PayloadAll || settings.usesKServeProfile() {
 		return nil
@@ -185,7 +185,7 @@ func (s *attributeSources) addAttribute(x *Exchange, source agentconfig.MappedAt
 		return
 	}
 	if isValid && source.Scale != 0 {
-		// A number that redaction will replace stays as it is, because no pattern would match it after scaling.
+		// A number that redaction will replace is not scaled, because no pattern would match it after scaling.
 		isRedacted := source.Path() != "" && s.rules.Field(source.Path(), value) != value
 		if !isRedacted || !metadata.IsNumber(value) {
 			value, isValid = metadata.Scale(value, source.Scale)

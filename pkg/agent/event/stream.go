@@ -82,7 +82,7 @@ func (d *bodyDecoder) readResponseMetadata(exchange *Exchange, response *Respons
 		c.decoded = exchange.decoder.ResponseMetadata(payload.Body{ContentType: c.contentType, Data: c.data})
 	}
 
-	// Blame the server for a stream without its final frame only if the agent has received and decoded the whole body.
+	// Blame the server for a stream without its final frame only if the sidecar has received and decoded the whole body.
 	hasEnded := body.Complete && isDecodedInFull && response.Status == http.StatusOK
 	switch {
 	case hasEnded:
@@ -114,7 +114,7 @@ func decompressInto(stream *payload.Stream, body *Body) bool {
 }
 
 // copyToStream writes data to stream, and reserves memory as the stream grows. It returns false if memory runs out.
-// usedBytes is the memory that the caller already uses, which must stay reserved.
+// usedBytes is the memory that the caller already uses, which must remain reserved.
 func copyToStream(stream *payload.Stream, data []byte, body *Body, usedBytes int64) bool {
 	for chunk := range slices.Chunk(data, streamChunkBytes) {
 		stream.Write(chunk)

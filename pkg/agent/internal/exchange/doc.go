@@ -11,14 +11,15 @@ SPDX-License-Identifier: Apache-2.0
 //
 //   - A frame is one piece of a streamed response, such as a server-sent event. The frames of an LLM's stream can be
 //     merged into one JSON response. The raw frames are then needed only if the stream fails.
-//   - An exchange is shed if it is served but not logged, because the agent is overloaded (shed.go).
+//   - An exchange is shed if it is served but not logged, because the sidecar is overloaded (shed.go).
 //   - The request of an unsampled exchange is held in memory, so that it can be logged if the exchange fails (hold.go).
 //   - An unsampled exchange is a candidate if a condition of sampling.always may yet keep it. Its response is captured
 //     as that of a sampled one, and the conditions are evaluated when its event is built.
 //   - A body without an event of its own is skipped. It is still read if the exchange has a usage event (worker.go).
 //   - An exchange is early if it began before the settings were known. Its events wait for the end of the
 //     pause (pause.go), and then get the settings of that moment (early.go).
-//   - A WebSocket or gRPC stream is unsplit if its messages could not be logged as separate exchanges.
+//   - A WebSocket or gRPC stream is not logged per message if its messages could not be split into exchanges. The
+//     attribute unsplit gives the reason.
 //
 // # Structure
 //
@@ -35,7 +36,7 @@ SPDX-License-Identifier: Apache-2.0
 //	jobQueue          the finished bodies, with their number, size and age (jobqueue.go)
 //	worker            the jobs that it has taken, and the counts of what their events omit (worker.go)
 //	ledger            the accounting of events that are never built (ledger.go)
-//	unsplitCounter    the counts of unsplit connections (unsplit.go)
+//	unsplitCounter    the counts of connections that are not logged per message (unsplit.go)
 //
 // # Concurrency
 //

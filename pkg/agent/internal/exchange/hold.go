@@ -22,8 +22,8 @@ func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	return !info.Sampled && c.Mode != agentconfig.ModeRequest
 }
 
-// isRequestSpare reports whether a held request gives up its body when memory is short. A compressed one cannot be
-// scanned instead, so it stays if an event is certain to need its user and its model.
+// isRequestSpare reports whether the body of a held request is dropped when memory is short. A compressed one cannot be
+// scanned instead, so it is kept if an event is certain to need its user and its model.
 func (x *exchange) isRequestSpare() bool {
 	isNeeded := x.config.UsageEvents || x.info.SamplesBodies
 	return x.config.holdsRequest(x.info) && (!isNeeded || !x.requestBody.IsCompressed())

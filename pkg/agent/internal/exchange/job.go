@@ -29,7 +29,7 @@ type eventJob struct {
 	usageReservation *memory.Reservation
 	// heldRequest is the request that has waited for this response, or nil.
 	heldRequest *eventJob
-	// isHeld is true for such a request.
+	// isHeld is true for a held request.
 	isHeld bool
 	// skipReason is the event.Filtered* or event.Lost* reason why the body has no event, if that is known.
 	skipReason string

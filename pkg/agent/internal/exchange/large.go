@@ -77,7 +77,7 @@ func (x *exchange) raiseResponseLimitLocked(chunk []byte) {
 	body.raiseLimit(chunk)
 }
 
-// limitMergedResponseLocked shortens a large merged response when there is no more room for it.
+// limitMergedResponseLocked shortens a large merged response when there is no more memory for it.
 func (x *exchange) limitMergedResponseLocked() {
 	stream := x.responseDecoder.stream
 	if x.config.AllowsLargeBodies && stream.MemoryBytes() > x.config.MaxPayloadBytes {

@@ -22,9 +22,9 @@ const (
 	maxHops = 2
 	// maxChainTokens limits the sidecars listed in an event's agentchain attribute. Longer loops are not detected.
 	maxChainTokens = 16
-	// tokenLength is the length of the random token that identifies an agent: 10 base32 characters, or 50 bits.
+	// tokenLength is the length of the random token that identifies a sidecar: 10 base32 characters, or 50 bits.
 	tokenLength = 10
-	// loopDuration is how long a loop is assumed to go on after an agent has last received its own token.
+	// loopDuration is how long a loop is assumed to go on after a sidecar has last received its own token.
 	loopDuration = 10 * time.Minute
 )
 
@@ -41,12 +41,12 @@ var chainPattern = regexp.MustCompile(`^[A-Z2-7]{10}(,[A-Z2-7]{10})*$`)
 // It is safe for concurrent use.
 type loopDetector struct {
 	token string
-	// detectedAt is when a request last carried this agent's own token, which proves a loop. It is nil before that.
+	// detectedAt is when a request last carried this sidecar's own token, which proves a loop. It is nil before that.
 	detectedAt atomic.Pointer[time.Time]
 }
 
-// observe checks a request that is itself a CloudEvent for a loop. It returns the request's list of agent tokens with
-// this agent's appended, and whether to skip logging the request. hops is the result of countHops.
+// observe checks a request that is itself a CloudEvent for a loop. It returns the request's list of sidecar tokens with
+// this sidecar's appended, and whether to skip logging the request. hops is the result of countHops.
 func (d *loopDetector) observe(header http.Header, hops int, now time.Time) (chain string, isLoop bool) {
 	tokens := parseChain(header.Get(event.ChainHeader))
 	if i := slices.Index(tokens, d.token); i >= 0 {

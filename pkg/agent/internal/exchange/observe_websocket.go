@@ -22,7 +22,7 @@ func isWebSocketConnect(request *http.Request) bool {
 }
 
 // relayedWebSocket is the h2relay.Observer of a WebSocket within an HTTP/2 stream. The client's frames wait in the
-// connection's queue until the server has answered the handshake. If the server refuses the handshake, the frames are
+// connection's queue until the server has answered the handshake. If the server rejects the handshake, the frames are
 // discarded, and the handshake is logged as an ordinary exchange.
 type relayedWebSocket struct {
 	connection *connection

@@ -15,11 +15,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-// A body of up to maxKeptBodyBytes is never given up, because the rest of its event takes about as much memory.
+// A body of up to maxKeptBodyBytes is never dropped, because the rest of its event takes about as much memory.
 const maxKeptBodyBytes = minBufferBytes
 
-// pause is the time in which a Recorder does not know its settings yet. It costs no exchange: the waiting events give
-// up their bodies as the memory fills, and the pause ends if they fill it even so.
+// pause is the time in which a Recorder does not know its settings yet. It costs no exchange: the bodies of the waiting
+// events are dropped as the memory fills, and the pause ends if the events fill it even so.
 type pause struct {
 	// arguments are the settings that the pod has started with, and config records whatever later ones may ask for.
 	arguments, config *configSnapshot
@@ -33,8 +33,8 @@ type pause struct {
 	// The fields below belong to the goroutine of Recorder.Run.
 
 	jobs []*eventJob
-	// forbidden and allowed are the jobs that can give up a body, by what the arguments say about it. Both are sorted by
-	// size.
+	// forbidden and allowed are the jobs with a body that can be dropped, by what the arguments say about it. Both are
+	// sorted by size.
 	forbidden, allowed []*eventJob
 }
 
@@ -102,7 +102,7 @@ func (j *eventJob) releasableBytes() (size int64) {
 	return size
 }
 
-// forbidsBody reports whether the body of a job would stay in the pod if the settings were those of the arguments.
+// forbidsBody reports whether the body of a job would not leave the pod if the settings were those of the arguments.
 func (p *pause) forbidsBody(job *eventJob) bool {
 	request := job.early.request
 	config := p.arguments.forRequest(request)
@@ -110,7 +110,7 @@ func (p *pause) forbidsBody(job *eventJob) bool {
 		filterRequest(request, &config.Settings) == skipRequest
 }
 
-// takeLargest returns the next job to give up its body, or nil if there is none.
+// takeLargest returns the next job whose body is to be dropped, or nil if there is none.
 func (p *pause) takeLargest() *eventJob {
 	for _, list := range []*[]*eventJob{&p.forbidden, &p.allowed} {
 		if last := len(*list) - 1; last >= 0 {
@@ -128,7 +128,7 @@ func (p *pause) takeJobs() []*eventJob {
 	return jobs
 }
 
-// relievePause gives up as few bodies as it must, and ends the pause if that is not enough.
+// relievePause drops as few bodies as it must, and ends the pause if that is not enough.
 func (w *worker) relievePause(p *pause) {
 	for w.limiter.Exceeds(memory.PausedBodyUsage) && w.configs.pause.Load() != nil {
 		job := p.takeLargest()
@@ -141,7 +141,7 @@ func (w *worker) relievePause(p *pause) {
 	}
 
 	isFull := w.limiter.Backlog() > memory.EndPauseBacklog || w.limiter.Exceeds(memory.EndPauseUsage)
-	if isFull && p.endsWhenFull() && len(w.queue.jobs) == 0 { // A further job may have a body to give up.
+	if isFull && p.endsWhenFull() && len(w.queue.jobs) == 0 { // A further job may have a body to drop.
 		p.onFull()
 	}
 }

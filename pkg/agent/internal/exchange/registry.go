@@ -83,7 +83,7 @@ func (r *registry) abortAll() {
 // reclaimFrames frees memory until tryReserve succeeds, and reports whether it did. It discards the raw frames that
 // open streams keep only in case they fail.
 //
-// It waits for the lock of each such stream. The caller may hold the lock of one exchange, provided that its
+// It waits for the lock of each of those streams. The caller may hold the lock of one exchange, provided that its
 // mayHaveFrames is false. No one starts to wait for that exchange then, so the waits cannot form a cycle.
 func (r *registry) reclaimFrames(tryReserve func() bool) bool {
 	for _, x := range r.findInFlight(func(x *exchange) bool { return x.mayHaveFrames.Load() }) {

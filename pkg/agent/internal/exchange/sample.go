@@ -21,7 +21,7 @@ func (c *configSnapshot) sample(info *event.Exchange, request *http.Request) {
 	info.SamplesBodies = c.Sampling.Of == agentconfig.SampleBodies
 	if info.SamplesBodies {
 		info.SampledRate = 0
-		// Under a ban, no request has to be held for its body.
+		// With payload: None, no request has to be held for its body.
 		info.Sampled = info.Sampled || c.Payload != agentconfig.PayloadAll
 	}
 	info.IsCandidate = c.isCandidate(info)

@@ -16,7 +16,7 @@ import (
 )
 
 // shedExponent sets how steeply the share of logged exchanges falls above memory.FullBacklog. With 4, a load of ten
-// times the sink's capacity fills only half of the remaining buffer, which leaves room for outstanding responses.
+// times the sink's capacity fills only half of the remaining buffer, which leaves capacity for outstanding responses.
 // During an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
 const shedExponent = 4
 
@@ -46,7 +46,7 @@ type shedder struct {
 // backlog returns the backlog by which exchanges are shed.
 func (s *shedder) backlog() float64 {
 	if s.configs.pause.Load().endsWhenFull() {
-		return 0 // The pause makes room by itself.
+		return 0 // The pause frees memory by itself.
 	}
 	return s.sender.Backlog()
 }
@@ -65,7 +65,7 @@ func (s *shedder) overloadCause() string {
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
 // events fit in memory. If they do, it returns true even for a shed exchange whose outcome must still be observed: for
-// its usage event, or because it is unsampled, and so counts as lost only if it fails or matches a condition.
+// its usage event, or because it is unsampled, and so is counted as lost only if it fails or matches a condition.
 func (s *shedder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(s.backlog()) {
 		if !config.isEarly { // The settings that it will get may put it in another group.
@@ -84,7 +84,7 @@ func (s *shedder) shouldRecord(info *event.Exchange, config *configSnapshot, has
 	}
 	s.recordShedExchange(info, config.Mode)
 	if hasMemory && config.UsageEvents {
-		// It stays selected, and its bodies have no claim to memory.
+		// It remains selected, and its bodies have no claim to memory.
 		info.Sampled, info.IsCandidate, info.SamplesBodies = false, false, true
 		return true
 	}
@@ -100,7 +100,7 @@ func (s *shedder) shedUnobserved(info *event.Exchange, config *configSnapshot) {
 }
 
 // recordShedExchange counts the request and response events of an exchange that is dropped under overload. An event
-// that the settings exclude anyway counts as filtered instead of lost.
+// that the settings exclude anyway is counted as filtered instead of lost.
 func (s *shedder) recordShedExchange(info *event.Exchange, mode agentconfig.Mode) {
 	switch {
 	case mode == agentconfig.ModeResponse:

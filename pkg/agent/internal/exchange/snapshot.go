@@ -90,7 +90,7 @@ func (c *configSnapshot) readsRequest(info *event.Exchange) bool {
 }
 
 // judgesRequest reports whether the conditions need the request of an exchange. They do even if it is shed, because
-// only a match then counts as lost.
+// only a match is then counted as lost.
 func (c *configSnapshot) judgesRequest(info *event.Exchange) bool {
 	return info.IsCandidate && c.Mode != agentconfig.ModeResponse
 }

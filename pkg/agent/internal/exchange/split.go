@@ -152,7 +152,7 @@ func (x *exchange) omitResponse(reason string, missingBytes int64) {
 	body.Omitted = reason
 }
 
-// abandonResponse discards a response that the agent can no longer follow. It marks the body as omitted but complete,
+// abandonResponse discards a response that the sidecar can no longer follow. It marks the body as omitted but complete,
 // because a truncated body would be logged as a failure.
 func (x *exchange) abandonResponse(omittedReason string) {
 	x.mu.Lock()

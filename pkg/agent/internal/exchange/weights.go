@@ -18,9 +18,9 @@ const maxShedGroups = 2048
 
 // shedWeights keeps totals right while exchanges are shed. An event's weight, the attribute sampledrate, is the number
 // of exchanges that it represents. The weight of a shed exchange is added to the next exchange of its group that is
-// admitted, that is, not shed, so that no tenant pays for another. It is safe for concurrent use.
+// not shed, so that no tenant pays for another. It is safe for concurrent use.
 //
-// A weight that finds no such exchange is dropped, and its events remain gaps. That happens if there are too many
+// A weight that finds no exchange to take it is dropped, and its events remain gaps. That happens if there are too many
 // groups, and at midnight UTC, because the table matches shedevents with the gaps of the same day. Reports count it.
 type shedWeights struct {
 	mu     sync.Mutex
@@ -41,10 +41,10 @@ func utcDate(t time.Time) string {
 }
 
 // shedGroup has two weights, because failures bypass sampling. With a sampling rate of 10, suppose that 29 exchanges
-// are shed, of which 3 were sampled. The next admitted exchange represents 30 if it fails. The next one that is also
-// sampled represents 40 if it succeeds.
+// are shed, of which 3 were sampled. The next exchange that is not shed represents 30 if it fails. The next one that is
+// also sampled represents 40 if it succeeds.
 type shedGroup struct {
-	// exchanges counts the exchanges that were shed since the last admitted one.
+	// exchanges counts the exchanges that were shed since the last one that was not.
 	exchanges int
 	// sampledRate sums the sampling weights of the sampled exchanges that were dropped since the last one was logged.
 	sampledRate int

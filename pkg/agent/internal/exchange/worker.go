@@ -53,7 +53,7 @@ func (w *worker) run(ctx context.Context) {
 	earlyJobs := w.waitForResume(ctx)
 	resumedAt := w.queue.now()
 	processQueued := func(batch ...*eventJob) {
-		w.queue.setOldest(max(batch[0].queuedAt, resumedAt)) // The pause does not count as a slow build.
+		w.queue.setOldest(max(batch[0].queuedAt, resumedAt)) // The pause is not treated as a slow build.
 		var size int64
 		for _, job := range batch {
 			size += job.reservation.Bytes()
@@ -109,7 +109,7 @@ func (w *worker) processBatch(batch []*eventJob) {
 	var builders errgroup.Group
 	var turns sync.RWMutex
 	procs := runtime.GOMAXPROCS(0)
-	builders.SetLimit(procs - procs/3) // The other threads stay free for requests.
+	builders.SetLimit(procs - procs/3) // The other threads remain free for requests.
 	for _, jobs := range byExchange {
 		builders.Go(func() error {
 			for _, job := range jobs {
