@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 package event
 
+import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+
 // ReleaseRequest frees the data of a finished request whose event has yet to be built. The event keeps the attributes
 // that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
 func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
@@ -20,8 +22,10 @@ func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes 
 // not change.
 func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retainedBytes int64) {
 	response.omitForMemory()
-	decoder := *b.decoder
-	decoder.sendsMergedBody = false // Merge a stream only for its fields.
+	// With payload: None, a stream is merged only for its fields, and no body may expand beyond maxPayloadBytes.
+	decoder, settings := *b.decoder, *b.settings
+	settings.Payload = agentconfig.PayloadNone
+	decoder.settings = &settings
 	c := decoder.decodeResponse(exchange, response)
 	response.Stream = nil
 	return response.releaseData(&c)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // streamChunkBytes is how much is decoded between two checks of the memory limit.
@@ -37,7 +38,8 @@ func (d *bodyDecoder) newStream(exchange *Exchange, contentType string) *payload
 func (d *bodyDecoder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
-	sendsBody := exchange.MayKeepBodies() && d.sendsMergedBody
+	sendsBody := exchange.MayKeepBodies() && d.settings.Payload == agentconfig.PayloadAll &&
+		!d.settings.usesKServeProfile() && d.settings.Mode != agentconfig.ModeRequest
 	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
 	return mayBeLLM && canStream && (sendsBody || len(d.responsePaths) > 0)
 }
