@@ -57,7 +57,7 @@ func (a *assembler) build(
 	if exchange.losesBodies() {
 		c.omit(OmittedSampling)
 	}
-	c.omitByPolicy(a.settings.payloadBan())
+	c.omitByPolicy(a.settings.payloadOmission())
 
 	timestamp := types.FormatTime(eventTime)
 	attributes := make([]Attribute, 0, typicalAttributeCount) // It stays on the stack.

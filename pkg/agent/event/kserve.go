@@ -28,8 +28,8 @@ func (b *Builder) isDroppedByKServe(x *Exchange, c *content) bool {
 		return false
 	}
 	// With payload: None, an LLM call still has its events, for the token counts.
-	if ban := b.settings.payloadBan(); ban == OmittedSettings || !x.decoder.HasMetadata() {
-		c.omitByPolicy(ban)
+	if omission := b.settings.payloadOmission(); omission == OmittedSettings || !x.decoder.HasMetadata() {
+		c.omitByPolicy(omission)
 	}
 	return c.omittedReason != ""
 }

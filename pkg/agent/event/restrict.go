@@ -129,16 +129,16 @@ func (r *restrictor) restrict(e *Event, origin Origin) Restricted {
 		e = &Event{Context: e.Context} // Its data is built again, from the attributes that remain.
 	}
 
-	ban := r.findBan(e, origin)
-	if ban != "" && (len(e.Data()) > 0 || OmittedReason(e) == OmittedSampling) {
-		result.Omitted = ban
-		withoutData, ok := OmitData(e, ban)
+	omission := r.findOmission(e, origin)
+	if omission != "" && (len(e.Data()) > 0 || OmittedReason(e) == OmittedSampling) {
+		result.Omitted = omission
+		withoutData, ok := OmitData(e, omission)
 		if !ok {
 			return result
 		}
 		e = r.policy.keepClaims(e, withoutData) // Only the ID of a response is kept.
 	}
-	e = r.restrictAttributes(e, origin, ban != "")
+	e = r.restrictAttributes(e, origin, omission != "")
 
 	// Redacting twice could change a placeholder, or omit the body of a failure for no reason.
 	if !r.isRedacted(origin) {
@@ -163,8 +163,8 @@ func (r *restrictor) isRedacted(origin Origin) bool {
 	return origin.Redaction == digest(r.settings.Redact.Merged())
 }
 
-// findBan returns the Omitted* reason if r's settings forbid the body of e, and otherwise an empty string.
-func (r *restrictor) findBan(e *Event, origin Origin) string {
+// findOmission returns the Omitted* reason if r's settings forbid the body of e, and otherwise an empty string.
+func (r *restrictor) findOmission(e *Event, origin Origin) string {
 	excludedMode := agentconfig.ModeRequest
 	if cloudevent.Kind(e.Type()) == cloudevent.KindRequest {
 		excludedMode = agentconfig.ModeResponse
@@ -179,13 +179,14 @@ func (r *restrictor) findBan(e *Event, origin Origin) string {
 	case slices.ContainsFunc(r.settings.OptOutHeaders, origin.hasHeader):
 		return OmittedPolicy
 	default:
-		return r.settings.payloadBan()
+		return r.settings.payloadOmission()
 	}
 }
 
-// restrictAttributes returns a copy of e without the attributes that r's settings no longer list, or deny. If isBanned,
-// it also removes those that go with a body. The fixed values of unconfirmed arguments are overridden by r's.
-func (r *restrictor) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
+// restrictAttributes returns a copy of e without the attributes that r's settings no longer list, or deny. If
+// isBodyForbidden, it also removes those that go with a body. The fixed values of unconfirmed arguments are overridden
+// by r's.
+func (r *restrictor) restrictAttributes(e *Event, origin Origin, isBodyForbidden bool) *Event {
 	fromBody := bodyFields(e)
 	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.
 	isFromController := r.settings.TemplateID != "" && !r.pod.IsUnconfirmed
@@ -199,14 +200,14 @@ func (r *restrictor) restrictAttributes(e *Event, origin Origin, isBanned bool) 
 			return origin.IsUnconfirmed && isFromController
 		case isDefined && !properties.IsMetadata:
 			return false
-		case r.policy.isDenied(a.Value), isBanned && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:
+		case r.policy.isDenied(a.Value), isBodyForbidden && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:
 			return true
 		case r.settings.isConfigured(a.Name):
 			return false
 		case slices.Contains(origin.Attributes, a.Name):
 			return mayUnlist
 		default:
-			return isDefined && (isBanned || r.hasDeniedSessionHeader(origin, a.Name))
+			return isDefined && (isBodyForbidden || r.hasDeniedSessionHeader(origin, a.Name))
 		}
 	}
 

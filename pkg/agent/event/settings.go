@@ -44,8 +44,8 @@ func (s *eventSettings) isAlwaysUnpaired() bool {
 	return logsOneSide && !s.usesKServeProfile()
 }
 
-// payloadBan returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
-func (s *eventSettings) payloadBan() string {
+// payloadOmission returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
+func (s *eventSettings) payloadOmission() string {
 	switch s.Payload {
 	case agentconfig.PayloadAll:
 		return ""

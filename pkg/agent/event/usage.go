@@ -91,8 +91,8 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 	if call.IsAuxiliary() {
 		specific = appendAttribute(specific, cloudevent.Auxiliary, "true")
 	}
-	ban := b.settings.payloadBan()
-	if b.pod.IsUnconfirmed || ban == OmittedSettings {
+	omission := b.settings.payloadOmission()
+	if b.pod.IsUnconfirmed || omission == OmittedSettings {
 		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
 	}
 
@@ -100,7 +100,7 @@ func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
 	attributes, omitted := b.assembler.appendExchangeAttributes(
 		attributes, exchange, cloudevent.KindUsage, timestamp, specific)
 	e := New(b.policy.limitAttributes(attributes, append(omitted, u.omitted...), contentTypeJSON), contentTypeJSON, nil)
-	if ban == "" {
+	if omission == "" {
 		e = b.policy.withClaims(e, payload.Claims{User: u.user})
 	}
 	e, _ = b.redactor.redact(e, &exchange.redactedRequest, nil, nil)

@@ -77,12 +77,13 @@ func (q *jobQueue) enqueue(job *eventJob, eventsReservation *memory.Reservation)
 func (q *jobQueue) takeBatch(first *eventJob) []*eventJob {
 	const maxJobs = 256
 	batch := []*eventJob{first}
-	room := min(q.limiter.Limit()/memory.BuildBatchDivisor, q.limiter.FreeWithHeadroom()/memory.BuildBatchFreeDivisor)
+	remainingBytes := min(
+		q.limiter.Limit()/memory.BuildBatchDivisor, q.limiter.FreeWithHeadroom()/memory.BuildBatchFreeDivisor)
 	isParallel := q.now()-first.queuedAt >= parallelDelay && runtime.GOMAXPROCS(0) > 1
 	for isParallel && len(batch) < maxJobs && len(q.jobs) > 0 {
 		for job := batch[len(batch)-1]; job != nil; job = job.heldRequest {
-			room -= job.reservation.Bytes() + job.streamReservation.Bytes() + job.body.PackedBytes
-			if room <= 0 || job.body.IsCompressed() || job.body.MessageEncoding != "" {
+			remainingBytes -= job.reservation.Bytes() + job.streamReservation.Bytes() + job.body.PackedBytes
+			if remainingBytes <= 0 || job.body.IsCompressed() || job.body.MessageEncoding != "" {
 				return batch
 			}
 		}

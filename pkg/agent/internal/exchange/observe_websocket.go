@@ -27,13 +27,13 @@ func isWebSocketConnect(request *http.Request) bool {
 type relayedWebSocket struct {
 	connection *connection
 	decision   sync.Once
-	// refusal observes the handshake if the server has not accepted it.
-	refusal h2relay.Observer
+	// rejection observes the handshake if the server has not accepted it.
+	rejection h2relay.Observer
 }
 
 func (r *Recorder) observeWebSocket(request *http.Request) *relayedWebSocket {
 	c := r.newConnection(request, r.now(), contentTypeJSON, contentTypeEventStream)
-	return &relayedWebSocket{connection: c, refusal: ignoredExchange{}}
+	return &relayedWebSocket{connection: c, rejection: ignoredExchange{}}
 }
 
 func (s *relayedWebSocket) OnRequestData(chunk []byte, err error) {
@@ -51,20 +51,20 @@ func (s *relayedWebSocket) OnResponseHeader(response *http.Response) {
 		s.decision.Do(func() { s.connection.acceptWebSocket(response.Header) })
 		return
 	}
-	s.decision.Do(s.refuse)
-	s.refusal.OnResponseHeader(response)
+	s.decision.Do(s.reject)
+	s.rejection.OnResponseHeader(response)
 }
 
 func (s *relayedWebSocket) OnResponseData(chunk []byte) {
 	defer s.connection.recoverObserver()
 	s.connection.onData(multiplex.FromServer, chunk)
-	s.refusal.OnResponseData(chunk)
+	s.rejection.OnResponseData(chunk)
 }
 
 func (s *relayedWebSocket) OnEnd(trailer http.Header, err error) {
 	defer s.connection.recoverObserver()
-	s.decision.Do(s.refuse)
-	s.refusal.OnEnd(trailer, err)
+	s.decision.Do(s.reject)
+	s.rejection.OnEnd(trailer, err)
 	if s.connection.opening.Context().Err() != nil {
 		s.connection.cancel()
 	} else {
@@ -72,9 +72,9 @@ func (s *relayedWebSocket) OnEnd(trailer http.Header, err error) {
 	}
 }
 
-func (s *relayedWebSocket) refuse() {
+func (s *relayedWebSocket) reject() {
 	c := s.connection
 	c.queue.discard()
 	c.opening.ContentLength = 0
-	s.refusal = c.recorder.observeExchange(c.opening, c.openedAt)
+	s.rejection = c.recorder.observeExchange(c.opening, c.openedAt)
 }

@@ -20,11 +20,11 @@ import (
 // During an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
 const shedExponent = 4
 
-// admittedShare returns the share of new exchanges to record. It is 1 up to a backlog of memory.FullBacklog (0.8), 1/16
+// loggedShare returns the share of new exchanges to record. It is 1 up to a backlog of memory.FullBacklog (0.8), 1/16
 // at a backlog of 0.9, and 0 at a backlog of 1.
-func admittedShare(backlog float64) float64 {
-	remainingRoom := (1 - backlog) / (1 - memory.FullBacklog)
-	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
+func loggedShare(backlog float64) float64 {
+	remainingCapacity := (1 - backlog) / (1 - memory.FullBacklog)
+	return math.Pow(min(max(remainingCapacity, 0), 1), shedExponent)
 }
 
 // shedder decides which exchanges are shed under overload. It counts their events as lost, and passes their sampling
@@ -67,7 +67,7 @@ func (s *shedder) overloadCause() string {
 // events fit in memory. If they do, it returns true even for a shed exchange whose outcome must still be observed: for
 // its usage event, or because it is unsampled, and so is counted as lost only if it fails or matches a condition.
 func (s *shedder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
-	if hasMemory && rand.Float64() < admittedShare(s.backlog()) {
+	if hasMemory && rand.Float64() < loggedShare(s.backlog()) {
 		if !config.isEarly { // The settings that it will get may put it in another group.
 			s.weights.passTo(info, config.builder)
 		}
