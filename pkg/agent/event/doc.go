@@ -19,7 +19,7 @@ SPDX-License-Identifier: Apache-2.0
 //	eventSettings       the settings, and the decisions that depend on nothing else (settings.go)
 //	attributePolicy     the denied values, the user's metadata, and the limit for all headers (limit.go, claims.go)
 //	conditionMatcher    the conditions of sampling.always (conditions.go)
-//	restrictor          the digest of the settings, which it applies to the events of other settings (restrict.go)
+//	restrictor          makes the events that other settings have built comply with these (restrict.go)
 //	usageDeduplicator   the IDs of the background responses whose tokens have been counted (llm.go)
 //
 // Each part holds only the parts that it uses, and none refers to the Builder.

@@ -26,7 +26,8 @@ SPDX-License-Identifier: Apache-2.0
 //	Transport, Observe -> exchange -> jobQueue -> worker -> Sender
 //
 // A [Recorder] starts an exchange for each request, or a connection that splits its messages into exchanges. Both reach
-// the following parts through the Recorder, which has no other state that changes. No part refers to the Recorder.
+// the following parts through the Recorder, which also owns the memory limiter for idle connections. No part calls the
+// Recorder directly.
 //
 //	configStore       the settings, and the pause (configs.go)
 //	loopDetector      the sidecar's token, and when it last came back (loop.go)
@@ -41,7 +42,8 @@ SPDX-License-Identifier: Apache-2.0
 // # Concurrency
 //
 // An exchange has a mutex that protects its bodies and decoders. It moves a finished body to an eventJob, which then
-// belongs to the worker. The state of a connection belongs to its goroutine, which reads from a chunkQueue.
+// belongs to the worker. The state of a connection belongs to its goroutine, which reads from a chunkQueue. A
+// requestBodyReader holds its own mutex while it reports a chunk, so that mutex is taken before that of the exchange.
 //
 // registry, shedder, shedWeights, worker, unsplitCounter, chunkQueue and earlyExchange each have a mutex for their own
 // fields. It may be taken while an exchange is locked, so its holder never waits for an exchange. configStore,
