@@ -32,6 +32,8 @@ go tool injection-gen --go-header-file "${header}" --input-dirs "${serving},${bi
   --external-versions-informers-package "${module}/pkg/client/informers/externalversions" \
   --listers-package "${module}/pkg/client/listers" \
   --output-package "${module}/pkg/client/injection" --output-dir "pkg/client/injection"
+# No controller uses the informers that filter by label, and injection-gen has no flag to omit them.
+find pkg/client/injection/informers -type d -name filtered -prune -exec rm -r {} +
 
 echo "Generating CRDs"
 crd_directory=$(mktemp -d)
