@@ -23,9 +23,9 @@ func bindingName(binding metav1.Object) string {
 	return selection.Rank{Namespace: binding.GetNamespace(), Name: binding.GetName()}.String()
 }
 
-// indexBindings sets s.bindings to the readable bindings that select the namespace, with the LoggerBindings first. An
-// unreadable namespace counts as opted in, and as selected by no ClusterLoggerBinding.
-func (s *Snapshot) indexBindings() {
+// ReadableBindings returns the readable bindings that select the namespace, with the LoggerBindings first. An unreadable
+// namespace is treated as opted in, and as selected by no ClusterLoggerBinding.
+func (s *Snapshot) ReadableBindings() selection.Namespace {
 	var all []selection.Binding
 	for i := range s.Bindings.Items {
 		all = append(all, selection.FromLoggerBinding(&s.Bindings.Items[i]))
@@ -37,7 +37,7 @@ func (s *Snapshot) indexBindings() {
 			all = append(all, selection.FromClusterBinding(&s.ClusterBindings.Items[i]))
 		}
 	}
-	s.bindings = selection.NewNamespace(namespace, all, s.config.Logger.DefaultSink.Ref)
+	return selection.NewNamespace(namespace, all, s.config.Logger.DefaultSink.Ref)
 }
 
 // findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.

@@ -238,6 +238,12 @@ func (e *readError) Error() string {
 
 func (e *readError) Unwrap() error { return e.err }
 
+// IsReadError reports whether err is a failed read of the cluster.
+func IsReadError(err error) bool {
+	_, isRead := errors.AsType[*readError](err)
+	return isRead
+}
+
 // list lists a resource in the background. c.reads tracks its completion.
 func list[T any](c *collector, into *List[T], r resource, namespace string) {
 	listSelected(c, into, r, namespace, nil)

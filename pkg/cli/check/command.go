@@ -7,10 +7,8 @@ package check
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"time"
 
@@ -85,14 +83,14 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 	options.Namespace = client.Namespace()
 
 	snapshot, err := Collect(ctx, client, options, time.Now())
-	if err := explainReadError(ctx, client, err); err != nil {
+	if err := ExplainReadError(ctx, client, err); err != nil {
 		return nil, err
 	}
 	return Run(snapshot), nil
 }
 
-// explainReadError returns the command's error for the outcome of reading a cluster, or nil if that has worked.
-func explainReadError(ctx context.Context, client *kube.Client, err error) error {
+// ExplainReadError returns the command's error for the outcome of reading a cluster, or nil if that has worked.
+func ExplainReadError(ctx context.Context, client *kube.Client, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return errors.New("interrupted")
@@ -102,13 +100,6 @@ func explainReadError(ctx context.Context, client *kube.Client, err error) error
 	default:
 		return nil
 	}
-}
-
-func writeJSON(out io.Writer, value any) error {
-	encoder := json.NewEncoder(out)
-	encoder.SetIndent("", "  ")
-	encoder.SetEscapeHTML(false)
-	return encoder.Encode(value)
 }
 
 // kubectlLine matches the start of a command in a remedy.
@@ -134,7 +125,7 @@ func printReport(cmd *cobra.Command, report *Report, format outputflag.Format, k
 
 	var err error
 	if format.IsJSON() {
-		err = writeJSON(cmd.OutOrStdout(), report)
+		err = outputflag.WriteJSON(cmd.OutOrStdout(), report)
 	} else {
 		err = report.WriteText(cmd.OutOrStdout())
 	}

@@ -50,6 +50,12 @@ type KnativeService struct {
 	} `json:"status"`
 }
 
+// HasSidecar reports whether the control plane has added the sidecar to the service's template.
+func (s *KnativeService) HasSidecar() bool {
+	container, _ := findAgent(&s.Spec.Template)
+	return container != ""
+}
+
 // TrafficTarget is a share of a Knative Service's traffic.
 type TrafficTarget struct {
 	RevisionName   string `json:"revisionName"`

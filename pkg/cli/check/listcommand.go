@@ -76,7 +76,7 @@ func NewListCommand() *cobra.Command {
 			stop := progress.StartSpinner("Reading the cluster")
 			inventory, err := ListModels(cmd.Context(), client, options, time.Now())
 			stop()
-			if err := explainReadError(cmd.Context(), client, err); err != nil {
+			if err := ExplainReadError(cmd.Context(), client, err); err != nil {
 				return err
 			}
 			return printInventory(cmd, inventory, format, options.Namespace)
@@ -114,13 +114,13 @@ func runPreview(
 	stop := progress.StartSpinner("Reading the cluster")
 	preview, err := PreviewBindings(cmd.Context(), client, bindings, selector)
 	stop()
-	switch _, isRead := errors.AsType[*readError](err); {
-	case isRead || cmd.Context().Err() != nil:
-		return explainReadError(cmd.Context(), client, err)
+	switch {
+	case IsReadError(err) || cmd.Context().Err() != nil:
+		return ExplainReadError(cmd.Context(), client, err)
 	case err != nil:
 		return err
 	case format.IsJSON():
-		err = writeJSON(cmd.OutOrStdout(), preview)
+		err = outputflag.WriteJSON(cmd.OutOrStdout(), preview)
 	case len(preview.Items) > 0:
 		err = preview.WriteText(cmd.OutOrStdout())
 	case len(preview.Gaps) == 0:
@@ -132,9 +132,9 @@ func runPreview(
 func printInventory(cmd *cobra.Command, inventory *Inventory, format outputflag.Format, namespace string) (err error) {
 	switch {
 	case format.IsJSON():
-		err = writeJSON(cmd.OutOrStdout(), inventory)
+		err = outputflag.WriteJSON(cmd.OutOrStdout(), inventory)
 	case len(inventory.Items) == 0:
-		cmd.PrintErrf("No models found in %s.\n", cmp.Or(namespace, allNamespaces))
+		cmd.PrintErrf("No models found in %s.\n", cmp.Or(namespace, "all namespaces"))
 	default:
 		err = inventory.WriteText(cmd.OutOrStdout(), namespace == "")
 	}

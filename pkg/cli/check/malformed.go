@@ -8,14 +8,11 @@ package check
 import (
 	"cmp"
 	"encoding/json"
-	jsonv2 "encoding/json/v2"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
@@ -27,31 +24,14 @@ func listEach[T any, P objectPointer[T]](c *collector, into *List[T], r resource
 		*into = List[T]{Items: make([]T, len(objects.Items)), IsAbsent: objects.IsAbsent, Err: objects.Err}
 		for i, data := range objects.Items {
 			object := P(&into.Items[i])
-			err := decodeWithPaths(data, object)
+			err := kube.DecodeWithPaths(data, object)
 			if err == nil {
 				continue
 			}
 			_ = json.Unmarshal(data, object) // This form continues after an invalid URL or quantity.
-			into.Malformed = append(into.Malformed, malformedError{r.plural, objectKey(object), invalidField(err)})
+			into.Malformed = append(into.Malformed, malformedError{r.plural, kube.ObjectKey(object), kube.InvalidField(err)})
 		}
 	})
-}
-
-// decodeWithPaths decodes JSON, and returns an error that invalidField can read.
-func decodeWithPaths(data []byte, into any) error {
-	return jsonv2.Unmarshal(data, into, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
-}
-
-// invalidField returns the path of the field that an error of decoding is about.
-func invalidField(err error) string {
-	if semantic, isSemantic := errors.AsType[*jsonv2.SemanticError](err); isSemantic {
-		return strings.Join(slices.Collect(semantic.JSONPointer.Tokens()), ".")
-	}
-	return "a field"
-}
-
-func objectKey(object metav1.Object) string {
-	return strings.TrimPrefix(object.GetNamespace()+"/"+object.GetName(), "/")
 }
 
 // malformedError names a field that does not fit its type. It omits the value, because a URL can hold a secret.
@@ -69,7 +49,7 @@ func (e *malformedError) result() Result {
 
 // findMalformed returns why an item was decoded only in part, or nil.
 func (l *List[T]) findMalformed(item metav1.Object) *malformedError {
-	return findFunc(l.Malformed, func(e *malformedError) bool { return e.object == objectKey(item) })
+	return findFunc(l.Malformed, func(e *malformedError) bool { return e.object == kube.ObjectKey(item) })
 }
 
 // findMalformedBinding returns why one of some bindings was decoded only in part, or nil.

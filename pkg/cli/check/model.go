@@ -162,7 +162,7 @@ func modelNames(models []*Model) []string {
 // findModels returns all models of the namespace, sorted by name.
 func findModels(s *Snapshot) []*Model {
 	s.indexRevisions()
-	s.indexBindings()
+	s.bindings = s.ReadableBindings()
 	var models []*Model
 	for _, find := range finders {
 		models = find(s, models)

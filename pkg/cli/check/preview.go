@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -43,15 +44,15 @@ type ChangedService struct {
 
 // PreviewBindings says what storing the result of ReadBindings would change for the models that match a selector.
 func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, selector labels.Selector) (*Preview, error) {
-	all := new(clusterObjects)
-	all.Namespace = file[0].Namespace
-	if slices.ContainsFunc(file, func(b FileBinding) bool { return b.IsClusterScoped() || b.Namespace != all.Namespace }) {
-		all.Namespace = allNamespaces
+	namespace := file[0].Namespace
+	if slices.ContainsFunc(file, func(b FileBinding) bool { return b.IsClusterScoped() || b.Namespace != namespace }) {
+		namespace = ""
 	}
-	if err := all.readForPreview(newCollector(ctx, cluster)); err != nil {
+	all, err := SurveyBindings(ctx, cluster, namespace)
+	if err != nil {
 		return nil, err
 	}
-	if err := all.admit(ctx, file); err != nil {
+	if err := admit(ctx, all, file); err != nil {
 		return nil, err
 	}
 	var proposed []selection.Binding
@@ -59,21 +60,15 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 		proposed = append(proposed, b.Binding)
 	}
 
-	preview := &Preview{Items: []ChangedService{}, Gaps: all.gaps()}
-	for _, err := range all.InferenceServices.Malformed {
-		preview.Gaps = append(preview.Gaps, sanitize(err.Error()))
-	}
-	if all.Bindings.IsAbsent {
-		preview.Gaps = append(preview.Gaps, "the control plane is not installed")
-	}
-	comparison := selection.NewComparison(all.config, proposed...)
-	add := func(s *Snapshot, model, template metav1.Object) {
+	preview := &Preview{Items: []ChangedService{}, Gaps: all.Gaps}
+	comparison := selection.NewComparison(all.Config(), proposed...)
+	add := func(namespace string, stored selection.Namespace, model, template metav1.Object) {
 		if !selector.Matches(labels.Set(model.GetLabels())) {
 			return
 		}
-		for name, change := range comparison.Compare(s.bindings, model, template) {
+		for name, change := range comparison.Compare(stored, model, template) {
 			if len(change.Starts)+len(change.Ends)+len(change.Changes) > 0 {
-				preview.Items = append(preview.Items, ChangedService{Namespace: s.Namespace, Name: name, Change: change})
+				preview.Items = append(preview.Items, ChangedService{Namespace: namespace, Name: name, Change: change})
 			}
 		}
 	}
@@ -81,16 +76,16 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 	usesQueueProxy := slices.ContainsFunc(all.KnativeServices.Items, func(service KnativeService) bool {
 		return service.Spec.Template.Annotations[bindings.AgentAnnotationKey] != ""
 	})
-	for _, s := range all.split() {
-		s.indexBindings()
+	for _, s := range all.Split() {
+		stored := s.ReadableBindings()
 		for i := range s.KnativeServices.Items {
 			service := &s.KnativeServices.Items[i]
 			if usesQueueProxy || !isLeftToKServeAgent(service) {
-				add(s, service, &service.Spec.Template)
+				add(s.Namespace, stored, service, &service.Spec.Template)
 			}
 		}
 		for i := range s.InferenceServices.Items {
-			add(s, &s.InferenceServices.Items[i], nil)
+			add(s.Namespace, stored, &s.InferenceServices.Items[i], nil)
 		}
 	}
 	slices.SortFunc(preview.Items, func(a, b ChangedService) int {
@@ -99,39 +94,25 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 	return preview, nil
 }
 
-// readForPreview reads only what decides the settings of sidecars.
-func (o *clusterObjects) readForPreview(c *collector) error {
-	c.readInstallation(&o.Snapshot)
-	c.readManagedModels(&o.Snapshot)
-	list(c, &o.namespaces, resource{"", "v1", "namespaces"}, "")
-	c.reads.Wait()
-	o.NamespaceObject.Err = o.namespaces.Err
-
-	// This one matters only to the limits of maxPayloadBytes and resources, so its defaults will do.
-	agent := readConfig(c, &o.Snapshot, config.AgentConfigName, config.NewAgentFromConfigMap)
-	o.config.Agent = cmp.Or(agent.Value, o.config.Agent)
-	return cmp.Or(c.ctx.Err(), o.KnativeServices.Err)
-}
-
 // admit returns an error for the first binding that the API server or the webhook would reject.
-func (o *clusterObjects) admit(ctx context.Context, file []FileBinding) error {
+func admit(ctx context.Context, all *Survey, file []FileBinding) error {
 	namespaces, stored := sets.New(""), make(map[string]any)
-	for _, namespace := range o.namespaces.Items {
+	for _, namespace := range all.Namespaces.Items {
 		namespaces.Insert(namespace.Name)
 	}
-	for i := range o.Bindings.Items {
-		stored[objectKey(&o.Bindings.Items[i])] = &o.Bindings.Items[i]
+	for i := range all.Bindings.Items {
+		stored[kube.ObjectKey(&all.Bindings.Items[i])] = &all.Bindings.Items[i]
 	}
-	for i := range o.ClusterBindings.Items {
-		stored[objectKey(&o.ClusterBindings.Items[i])] = &o.ClusterBindings.Items[i]
+	for i := range all.ClusterBindings.Items {
+		stored[kube.ObjectKey(&all.ClusterBindings.Items[i])] = &all.ClusterBindings.Items[i]
 	}
 	for _, b := range file {
-		if o.namespaces.Err == nil && !namespaces.Has(b.Namespace) && !b.hasNamespaceInFile {
+		if all.Namespaces.Err == nil && !namespaces.Has(b.Namespace) && !b.hasNamespaceInFile {
 			return fmt.Errorf("%s is invalid: metadata.namespace: the namespace %q does not exist: "+
 				"correct it, or add the Namespace to the file", b, b.Namespace)
 		}
-		ctx := config.ToContext(ctx, o.config)
-		if baseline, isUpdate := stored[objectKey(b)]; isUpdate {
+		ctx := config.ToContext(ctx, all.Config())
+		if baseline, isUpdate := stored[kube.ObjectKey(b)]; isUpdate {
 			ctx = apis.WithinUpdate(ctx, baseline)
 		}
 		if err := b.object.Validate(ctx).Filter(apis.ErrorLevel); err != nil {
@@ -143,9 +124,8 @@ func (o *clusterObjects) admit(ctx context.Context, file []FileBinding) error {
 
 // isLeftToKServeAgent reports whether KServe's agent takes the port of a sidecar, and no older Revision can have one.
 func isLeftToKServeAgent(service *KnativeService) bool {
-	container, _ := findAgent(&service.Spec.Template)
 	servesOlder := slices.ContainsFunc(service.Status.Traffic, func(t TrafficTarget) bool { return !t.LatestRevision })
-	return selection.FindKServeAgent(&service.Spec.Template) != "" && container == "" && !servesOlder
+	return selection.FindKServeAgent(&service.Spec.Template) != "" && !service.HasSidecar() && !servesOlder
 }
 
 // WriteText writes the items as a table in the style of kubectl.

@@ -28,6 +28,7 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
@@ -182,7 +183,7 @@ func decodeStrict(object *unstructured.Unstructured, into any) error {
 	unknownFields, err := kjson.UnmarshalStrict(data, into)
 	if err != nil {
 		return fmt.Errorf("%s has the wrong type or format: see kubectl explain, and put quotes around a string "+
-			"such as \"5\" or \"true\"", invalidField(decodeWithPaths(data, into)))
+			"such as \"5\" or \"true\"", kube.InvalidField(kube.DecodeWithPaths(data, into)))
 	}
 	return errors.Join(unknownFields...)
 }

@@ -8,7 +8,9 @@ package outputflag
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
+	"io"
 	"slices"
 
 	"github.com/dustin/go-humanize/english"
@@ -83,4 +85,12 @@ func (f *Format) String() string {
 // Type implements pflag.Value.
 func (*Format) Type() string {
 	return "string"
+}
+
+// WriteJSON writes a command's result as indented JSON.
+func WriteJSON(out io.Writer, value any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(value)
 }
