@@ -147,7 +147,7 @@ linters:
             - "!**/cmd/{controller,inferenceservice-controller,queue-proxy,webhook}/**"
             - "!**/pkg/{agent/queueproxy,apis,client,inject,reconciler,webhook}/**"
             - "!**/pkg/cli/*.go"
-            - "!**/pkg/cli/{check,dev,internal/kube}/**"
+            - "!**/pkg/cli/{check,dev,internal/kube,list,preview}/**"
             - "!$test"
           deny:
             - {pkg: k8s.io/, desc: &no-client the agent and the table server link no Kubernetes client}
@@ -156,6 +156,8 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/queueproxy, desc: *no-client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/check, desc: *no-client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/dev, desc: *no-client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/list, desc: *no-client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/preview, desc: *no-client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/kube, desc: *no-client}
         # The typed clients, which Eventing's types import, would slow the build of make quickstart.
         cli:

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
+	"github.com/sidenote-dev/sidenote/pkg/cli/list"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tablecmd"
 )
 
@@ -35,7 +36,7 @@ traffic, which needs no cluster and no model, run:
 	root.AddCommand(
 		tablecmd.InGroup(tablecmd.GroupRun, dev.NewCommand()),
 		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewCommand()),
-		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewListCommand()),
+		tablecmd.InGroup(tablecmd.GroupMaintain, list.NewCommand()),
 	)
 	return root
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/list"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
@@ -45,7 +46,7 @@ func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
 		// SourceRules quotes a logger, so it has the keys of a manifest.
-		if typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || typ == reflect.TypeFor[check.SourceRules]() {
+		if typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || typ == reflect.TypeFor[list.SourceRules]() {
 			return
 		}
 		switch typ.Kind() {
@@ -69,7 +70,7 @@ func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
 			}
 		}
 	}
-	for _, output := range []any{check.Report{}, check.Inventory{}, compare.Pair{}, drift.Result{}, replay.Report{}} {
+	for _, output := range []any{check.Report{}, list.Inventory{}, compare.Pair{}, drift.Result{}, replay.Report{}} {
 		visit(reflect.TypeOf(output))
 	}
 	if keys < 80 {

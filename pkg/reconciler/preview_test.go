@@ -32,6 +32,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/preview"
 	fakesidenote "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/fake"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
@@ -310,13 +311,13 @@ func (c *fakeCluster) newReviewer() webhook.TakeoverReviewer {
 	}
 }
 
-func (c *fakeCluster) preview(manifest string) *check.Preview {
+func (c *fakeCluster) preview(manifest string) *preview.Result {
 	c.t.Helper()
-	bindings, err := check.ReadBindings(strings.NewReader(manifest), testNamespace)
+	bindings, err := preview.ReadBindings(strings.NewReader(manifest), testNamespace)
 	c.must(err)
-	preview, err := check.PreviewBindings(c.t.Context(), clusterReader{c: c}, bindings, labels.Everything())
+	result, err := preview.Bindings(c.t.Context(), clusterReader{c: c}, bindings, labels.Everything())
 	c.must(err)
-	return preview
+	return result
 }
 
 // clusterReader serves the lists of a fakeCluster to the CLI.

@@ -20,6 +20,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli"
 	clicheck "github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/list"
+	"github.com/sidenote-dev/sidenote/pkg/cli/preview"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
@@ -50,8 +52,8 @@ func (d description) addOutput(t *testing.T) {
 	d.addTaggedKeys("output find ", "json", reflect.TypeFor[table.Exchange]())
 	d.addTaggedKeys("output find .snippets[]", "json", reflect.TypeFor[table.Snippet]())
 	d.addTaggedKeys("output check ", "json", reflect.TypeFor[clicheck.Report]())
-	d.addTaggedKeys("output list ", "json", reflect.TypeFor[clicheck.Inventory]())
-	d.addTaggedKeys("output list ", "json", reflect.TypeFor[clicheck.Preview]())
+	d.addTaggedKeys("output list ", "json", reflect.TypeFor[list.Inventory]())
+	d.addTaggedKeys("output list ", "json", reflect.TypeFor[preview.Result]())
 	d.addTaggedKeys("output drift ", "json", reflect.TypeFor[drift.Result]())
 	d.addTaggedKeys("output replay ", "json", reflect.TypeFor[replay.Report]())
 	d.addTaggedKeys("output compare .pairs[]", "json", reflect.TypeFor[compare.Pair]())

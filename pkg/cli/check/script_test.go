@@ -35,6 +35,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/list"
+	"github.com/sidenote-dev/sidenote/pkg/cli/preview"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 )
 
@@ -182,7 +184,7 @@ func runScriptedCheck(t *testing.T, cluster check.Cluster, d *datadriven.TestDat
 }
 
 func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestData) string {
-	var options check.ListOptions
+	var options list.Options
 	var selector string
 	d.MaybeScanArgs(t, "n", &options.Namespace)
 	d.MaybeScanArgs(t, "l", &selector)
@@ -191,7 +193,7 @@ func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestD
 	mustSucceed(t, err)
 
 	podReads := cluster.podReads.Load()
-	inventory, err := check.ListModels(t.Context(), cluster, options, scriptTime)
+	inventory, err := list.Models(t.Context(), cluster, options, scriptTime)
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -223,17 +225,17 @@ func runScriptedPreview(t *testing.T, cluster *scriptedCluster, d *datadriven.Te
 	selector, err := labels.Parse(label)
 	mustSucceed(t, err)
 
-	bindings, err := check.ReadBindings(strings.NewReader(d.Input), "demo")
+	bindings, err := preview.ReadBindings(strings.NewReader(d.Input), "demo")
 	if err != nil {
 		return "error: " + err.Error()
 	}
-	preview, err := check.PreviewBindings(t.Context(), cluster, bindings, selector)
+	result, err := preview.Bindings(t.Context(), cluster, bindings, selector)
 	if err != nil {
 		return "error: " + err.Error()
 	}
 	var out strings.Builder
-	mustSucceed(t, preview.WriteText(&out))
-	return fmt.Sprintf("%sstatus %d: %v", &out, exitstatus.Of(preview.Err()), preview.Err())
+	mustSucceed(t, result.WriteText(&out))
+	return fmt.Sprintf("%sstatus %d: %v", &out, exitstatus.Of(result.Err()), result.Err())
 }
 
 func mustSucceed(t *testing.T, err error) {

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package check
+package preview
 
 import (
 	"cmp"
@@ -21,14 +21,15 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// Preview is the JSON output of sidenote list -f.
-type Preview struct {
+// Result is the JSON output of sidenote list -f.
+type Result struct {
 	// Items are the Knative Services that would change, sorted by namespace and name.
 	Items []ChangedService `json:"items"`
 	// Gaps describes the reads that have failed, so that Items may be wrong.
@@ -42,13 +43,13 @@ type ChangedService struct {
 	selection.Change
 }
 
-// PreviewBindings says what storing the result of ReadBindings would change for the models that match a selector.
-func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, selector labels.Selector) (*Preview, error) {
+// Bindings says what storing the result of ReadBindings would change for the models that match a selector.
+func Bindings(ctx context.Context, cluster check.Cluster, file []FileBinding, selector labels.Selector) (*Result, error) {
 	namespace := file[0].Namespace
 	if slices.ContainsFunc(file, func(b FileBinding) bool { return b.IsClusterScoped() || b.Namespace != namespace }) {
 		namespace = ""
 	}
-	all, err := SurveyBindings(ctx, cluster, namespace)
+	all, err := check.SurveyBindings(ctx, cluster, namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +61,7 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 		proposed = append(proposed, b.Binding)
 	}
 
-	preview := &Preview{Items: []ChangedService{}, Gaps: all.Gaps}
+	preview := &Result{Items: []ChangedService{}, Gaps: all.Gaps}
 	comparison := selection.NewComparison(all.Config(), proposed...)
 	add := func(namespace string, stored selection.Namespace, model, template metav1.Object) {
 		if !selector.Matches(labels.Set(model.GetLabels())) {
@@ -73,7 +74,7 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 		}
 	}
 	// A sidecar in queue-proxy needs no port, so only there can it run beside KServe's agent.
-	usesQueueProxy := slices.ContainsFunc(all.KnativeServices.Items, func(service KnativeService) bool {
+	usesQueueProxy := slices.ContainsFunc(all.KnativeServices.Items, func(service check.KnativeService) bool {
 		return service.Spec.Template.Annotations[bindings.AgentAnnotationKey] != ""
 	})
 	for _, s := range all.Split() {
@@ -95,7 +96,7 @@ func PreviewBindings(ctx context.Context, cluster Cluster, file []FileBinding, s
 }
 
 // admit returns an error for the first binding that the API server or the webhook would reject.
-func admit(ctx context.Context, all *Survey, file []FileBinding) error {
+func admit(ctx context.Context, all *check.Survey, file []FileBinding) error {
 	namespaces, stored := sets.New(""), make(map[string]any)
 	for _, namespace := range all.Namespaces.Items {
 		namespaces.Insert(namespace.Name)
@@ -123,13 +124,13 @@ func admit(ctx context.Context, all *Survey, file []FileBinding) error {
 }
 
 // isLeftToKServeAgent reports whether KServe's agent takes the port of a sidecar, and no older Revision can have one.
-func isLeftToKServeAgent(service *KnativeService) bool {
-	servesOlder := slices.ContainsFunc(service.Status.Traffic, func(t TrafficTarget) bool { return !t.LatestRevision })
+func isLeftToKServeAgent(service *check.KnativeService) bool {
+	servesOlder := slices.ContainsFunc(service.Status.Traffic, func(t check.TrafficTarget) bool { return !t.LatestRevision })
 	return selection.FindKServeAgent(&service.Spec.Template) != "" && !service.HasSidecar() && !servesOlder
 }
 
 // WriteText writes the items as a table in the style of kubectl.
-func (p *Preview) WriteText(out io.Writer) error {
+func (p *Result) WriteText(out io.Writer) error {
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	cell := func(parts []string) string { return cmp.Or(strings.Join(parts, ", "), "<none>") }
 	fmt.Fprintln(table, "NAMESPACE\tNAME\tENDS\tSTARTS\tCHANGES")
@@ -141,7 +142,7 @@ func (p *Preview) WriteText(out io.Writer) error {
 }
 
 // Err returns the error of the command: a failure if the preview is incomplete, and a finding if anything would end.
-func (p *Preview) Err() error {
+func (p *Result) Err() error {
 	if len(p.Gaps) > 0 {
 		return fmt.Errorf("the preview is incomplete:\n  %s", strings.Join(p.Gaps, "\n  "))
 	}

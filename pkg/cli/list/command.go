@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package check
+package list
 
 import (
 	"cmp"
@@ -16,7 +16,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/preview"
 	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
 )
@@ -41,8 +43,8 @@ const listExample = `  # List all models of the cluster:
   # List the models with a label, as JSON:
   sidenote list -n team-a -l tier=production -o json`
 
-// NewListCommand returns the command "list".
-func NewListCommand() *cobra.Command {
+// NewCommand returns the command "list".
+func NewCommand() *cobra.Command {
 	var (
 		cluster  kube.Flags
 		isAll    bool
@@ -58,7 +60,7 @@ func NewListCommand() *cobra.Command {
 		Args:              cobra.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			var options ListOptions
+			var options Options
 			if options.Selector, err = labels.Parse(selector); err != nil {
 				return fmt.Errorf("--selector must have a form such as tier=production: %w", err)
 			}
@@ -74,9 +76,9 @@ func NewListCommand() *cobra.Command {
 			}
 
 			stop := progress.StartSpinner("Reading the cluster")
-			inventory, err := ListModels(cmd.Context(), client, options, time.Now())
+			inventory, err := Models(cmd.Context(), client, options, time.Now())
 			stop()
-			if err := ExplainReadError(cmd.Context(), client, err); err != nil {
+			if err := check.ExplainReadError(cmd.Context(), client, err); err != nil {
 				return err
 			}
 			return printInventory(cmd, inventory, format, options.Namespace)
@@ -106,27 +108,27 @@ func runPreview(
 		defer file.Close()
 		input = file
 	}
-	bindings, err := ReadBindings(input, client.Namespace())
+	bindings, err := preview.ReadBindings(input, client.Namespace())
 	if err != nil {
 		return fmt.Errorf("--filename %s: %w", filename, err)
 	}
 
 	stop := progress.StartSpinner("Reading the cluster")
-	preview, err := PreviewBindings(cmd.Context(), client, bindings, selector)
+	result, err := preview.Bindings(cmd.Context(), client, bindings, selector)
 	stop()
 	switch {
-	case IsReadError(err) || cmd.Context().Err() != nil:
-		return ExplainReadError(cmd.Context(), client, err)
+	case check.IsReadError(err) || cmd.Context().Err() != nil:
+		return check.ExplainReadError(cmd.Context(), client, err)
 	case err != nil:
 		return err
 	case format.IsJSON():
-		err = outputflag.WriteJSON(cmd.OutOrStdout(), preview)
-	case len(preview.Items) > 0:
-		err = preview.WriteText(cmd.OutOrStdout())
-	case len(preview.Gaps) == 0:
+		err = outputflag.WriteJSON(cmd.OutOrStdout(), result)
+	case len(result.Items) > 0:
+		err = result.WriteText(cmd.OutOrStdout())
+	case len(result.Gaps) == 0:
 		cmd.PrintErrln("No service would change its settings.")
 	}
-	return cmp.Or(err, preview.Err())
+	return cmp.Or(err, result.Err())
 }
 
 func printInventory(cmd *cobra.Command, inventory *Inventory, format outputflag.Format, namespace string) (err error) {

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package check_test
+package preview_test
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/preview"
 )
 
 func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
@@ -26,7 +26,9 @@ func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
 	named := func(manifest, name string) string { return strings.Replace(manifest, "NAME", name, 1) }
 	file := named(block, "a") + "---\n" + named(block, "b")
 	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(file)
-	mustSucceed(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 
 	for name, content := range map[string]string{
 		"YAML":            file,
@@ -36,13 +38,13 @@ func TestReadBindingsAsPeopleSaveThem(t *testing.T) {
 		"JSON":            named(binding, "a") + named(binding, "b"),
 		"a repeated name": file + "---\n" + named(block, "b"),
 	} {
-		got, err := check.ReadBindings(strings.NewReader(content), "demo")
+		got, err := preview.ReadBindings(strings.NewReader(content), "demo")
 		if err != nil || len(got) != 2 || got[0].Name != "a" || got[1].Name != "b" {
 			t.Errorf("%s: got %v and the error %v, want the bindings a and b", name, got, err)
 		}
 	}
 
-	_, err = check.ReadBindings(strings.NewReader(named(block, "a")+named(block, "b")), "demo")
+	_, err = preview.ReadBindings(strings.NewReader(named(block, "a")+named(block, "b")), "demo")
 	if err == nil || !strings.Contains(err.Error(), "---") {
 		t.Errorf("without a separator: got the error %v, want one that asks for it", err)
 	}
@@ -58,7 +60,7 @@ func BenchmarkReadBindings(b *testing.B) {
 		}
 		b.Run(fmt.Sprint(count, " bindings"), func(b *testing.B) {
 			for b.Loop() {
-				if found, err := check.ReadBindings(strings.NewReader(file.String()), "demo"); len(found) != count {
+				if found, err := preview.ReadBindings(strings.NewReader(file.String()), "demo"); len(found) != count {
 					b.Fatalf("got %d bindings and the error %v", len(found), err)
 				}
 			}
