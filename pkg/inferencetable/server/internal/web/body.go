@@ -7,7 +7,6 @@ package web
 
 import (
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"html/template"
 	"io"
@@ -76,23 +75,8 @@ func (b body) IsBinary() bool {
 	return len(b.binary) > 0
 }
 
-// fileName returns the name of a download. It ignores the content type, by which a client could name a program.
-func (b body) fileName() string {
-	imageType := detectImageType(b.binary)
-	switch {
-	case imageType != "":
-		return b.Name + "." + strings.TrimPrefix(imageType, "image/")
-	case b.IsBinary():
-		return b.Name + ".bin"
-	case json.Valid([]byte(b.text)):
-		return b.Name + ".json"
-	default:
-		return b.Name + ".txt"
-	}
-}
-
-// body loads the request or response body that the URL path selects.
-func (r *request) body() (body, error) {
+// loadBody loads the request or response body that the URL path selects.
+func loadBody(r *request) (body, error) {
 	x, err := r.exchange()
 	if err != nil {
 		return body{}, err
@@ -109,18 +93,18 @@ func (r *request) body() (body, error) {
 
 // handleBodyDownload serves a body as an attachment, so that the browser never interprets it.
 func handleBodyDownload(w http.ResponseWriter, r *request) error {
-	b, err := r.body()
+	b, err := loadBody(r)
 	if err != nil {
 		return err
 	}
-	setAttachment(w, "application/octet-stream", b.fileName())
+	setAttachment(w, "application/octet-stream", bodyFileName(b.Name, b.text, b.binary))
 	_, _ = io.WriteString(w, b.text)
 	_, _ = w.Write(b.binary)
 	return nil
 }
 
 func handleBodyImage(w http.ResponseWriter, r *request) error {
-	b, err := r.body()
+	b, err := loadBody(r)
 	if err != nil {
 		return err
 	}
@@ -225,16 +209,6 @@ var toStandardBase64 = strings.NewReplacer(
 func decodeBase64(encoded string) []byte {
 	data, _ := base64.RawStdEncoding.DecodeString(toStandardBase64.Replace(encoded))
 	return data
-}
-
-// detectImageType returns the media type of PNG, JPEG, GIF or WebP data, or "". Other formats may contain scripts.
-func detectImageType(data []byte) string {
-	switch contentType := http.DetectContentType(data); contentType {
-	case "image/png", "image/jpeg", "image/gif", "image/webp":
-		return contentType
-	default:
-		return ""
-	}
 }
 
 // describeOmission returns the sentence that stands in for a body or a part of it. noun is body, request or response.

@@ -49,7 +49,7 @@ type chartsView struct {
 	Error      string
 }
 
-func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleCharts(w http.ResponseWriter, r *request) error {
 	filter := r.filter.bounded(r.now)
 	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
 	defer cancel()

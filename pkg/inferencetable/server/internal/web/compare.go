@@ -6,34 +6,23 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
-	// comparePath replays the exchanges that the filter in its URL selects.
-	comparePath = "/compare"
 	// maxComparedRequests bounds a replay that a browser waits for.
 	maxComparedRequests = 100
 )
-
-func compareConversationURL(id string) string {
-	return comparePath + "?" + url.Values{table.ConversationIDColumn.Name: {id}, table.SinceParameter: {allTime}}.Encode()
-}
 
 type compareFormView struct {
 	Back link
@@ -56,12 +45,12 @@ type compareFormView struct {
 	Command, Arguments string
 }
 
-func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleCompareForm(w http.ResponseWriter, r *request) error {
 	return s.renderCompareForm(w, r, nil)
 }
 
 // renderCompareForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
-func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, submitErr error) error {
+func (s *comparePages) renderCompareForm(w http.ResponseWriter, r *request, submitErr error) error {
 	r.filter.page = comparePath
 	latest, err := selectLatest(r)
 	if err != nil {
@@ -141,11 +130,6 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 	}
 	s.renderPage(w, r, status, "Compare models", "compare_form.html", view)
 	return nil
-}
-
-// selectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
-func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
 }
 
 // latestExchanges are the last maxComparedRequests exchanges of a filter, without the copies that earlier replays have
@@ -236,49 +220,8 @@ func (l latestExchanges) read(
 	}
 }
 
-// filterCommand returns a command with the flags that select the exchanges of the request's filter. It omits the access
-// token, which the command finds by itself on the server's machine.
-func filterCommand(r *request, name string) string {
-	words := append([]string{"sidenote", name}, fromFlag(r)...)
-	written := map[string]string{
-		table.SinceParameter: cmp.Or(r.filter.period.since, defaultSince),
-		table.UntilParameter: r.filter.period.until,
-	}
-	parameters := r.filter.Values()
-	for _, name := range slices.Sorted(maps.Keys(parameters)) {
-		for _, value := range parameters[name] {
-			if isRangeParameter(name) {
-				words = append(words, "--"+name, strutil.ShellWord(written[name]))
-			} else {
-				words = append(words, whereFlag(name, value)...)
-			}
-		}
-	}
-	return strings.Join(words, " ")
-}
-
-// fromFlag returns the arguments that point a command at this server, or nil for the default address.
-func fromFlag(r *request) []string {
-	if r.Host == fmt.Sprint("localhost:", access.DefaultPort) || r.Host == fmt.Sprint("127.0.0.1:", access.DefaultPort) {
-		return nil
-	}
-	scheme := "http://"
-	if r.Header.Get("X-Forwarded-Proto") == "https" {
-		scheme = "https://"
-	}
-	return []string{"--from", strutil.ShellWord(scheme + r.Host)}
-}
-
-// whereFlag converts a filter's URL parameter to the arguments --where CONDITION.
-func whereFlag(name, value string) []string {
-	if table.IsComparisonParameter(name) {
-		return []string{"--where", strutil.ShellWord(table.ParameterComparison(name, value).String())}
-	}
-	return []string{"--where", strutil.ShellWord(name + "=" + value)}
-}
-
 // handleCompare replays the latest exchanges of a filter.
-func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleCompare(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
 		return s.renderCompareForm(w, r, err)

@@ -29,7 +29,6 @@ const (
 	// A page shows only a request's last maxInputSteps tool calls and results, each cut to maxStepBytes.
 	maxInputSteps = 20
 	maxStepBytes  = 4000
-	maxNameBytes  = 200
 )
 
 // comparisonView shows a recorded exchange beside a replayed one, whose request the user may have edited.

@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -22,17 +21,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
-
-func conversationPath(id string) string {
-	return "/conversation/" + url.PathEscape(id)
-}
-
-// conversationURL returns the URL of a conversation's page. at is one turn's time, where the search for others starts.
-func conversationURL(filter urlFilter, id string, at time.Time) string {
-	return filter.pageURL(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
-}
 
 const (
 	turnsPerPage = 250
@@ -42,8 +33,6 @@ const (
 	maxFailedTools = 3
 	// turnPageParameter numbers the pages of a conversation from 1.
 	turnPageParameter = "_page"
-	// dayParameter is a date in UTC on which a conversation has a turn. Without it, the whole table is searched.
-	dayParameter = "_day"
 )
 
 // turnPage returns the number of the page that shows a turn.
@@ -298,7 +287,7 @@ type conversationView struct {
 	PreviousURL, NextURL string
 }
 
-func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversation(w http.ResponseWriter, r *request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err
@@ -310,7 +299,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	}
 
 	formatter := newTurnFormatter(r.filter, pageLimits, marker)
-	formatter.hasThumbs = s.isOperator
+	formatter.hasThumbs = s.IsOperator()
 	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1, s.prices)
 	if err != nil {
 		return err
@@ -403,4 +392,11 @@ func (c *conversationReader) readView(
 	}
 	view.Unreadable = newUnreadableView(c.unreadable)
 	return view, nil
+}
+
+func formatConversationTokens(conversation table.Conversation) string {
+	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
+		return ""
+	}
+	return format.Count(conversation.InputTokens) + " in, " + format.Count(conversation.OutputTokens) + " out"
 }

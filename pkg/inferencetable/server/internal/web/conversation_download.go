@@ -20,7 +20,7 @@ func (c *conversationReader) fileName(extension string) string {
 	return "conversation-" + c.id[:min(len(c.id), idBytes)] + extension
 }
 
-func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error
 
 // handleConversationJSON streams a whole conversation as a JSON download, one turn at a time. The fields "complete" and
 // "errors" come last, because they are known only at the end.
-func (s *Server) handleConversationJSON(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err

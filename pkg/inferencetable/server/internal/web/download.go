@@ -8,10 +8,12 @@ package web
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"html/template"
 	"mime"
 	"net/http"
 	"regexp"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -24,7 +26,7 @@ import (
 func (s *Server) renderDownload(w http.ResponseWriter, fileName, templateName string, view any) {
 	setAttachment(w, "text/html; charset=utf-8", fileName)
 	if err := s.downloadTemplates().ExecuteTemplate(w, templateName, view); err != nil {
-		s.logger.Warn("failed to render a download", zap.String("template", templateName), zap.Error(err))
+		s.Logger().Warn("failed to render a download", zap.String("template", templateName), zap.Error(err))
 	}
 }
 
@@ -65,4 +67,30 @@ func (s *Server) parseDownloadTemplates() *template.Template {
 		// Always include the date, because a download may be read on another day.
 		"clock": func(t table.Timestamp) string { return t.Time().Format("2 Jan 2006 15:04:05 UTC") },
 	})
+}
+
+// bodyFileName returns the name under which a body is downloaded. name is "request" or "response". It ignores the content
+// type, by which a client could name a program.
+func bodyFileName(name, text string, binary []byte) string {
+	imageType := detectImageType(binary)
+	switch {
+	case imageType != "":
+		return name + "." + strings.TrimPrefix(imageType, "image/")
+	case len(binary) > 0:
+		return name + ".bin"
+	case json.Valid([]byte(text)):
+		return name + ".json"
+	default:
+		return name + ".txt"
+	}
+}
+
+// detectImageType returns the media type of PNG, JPEG, GIF or WebP data, or "". Other formats may contain scripts.
+func detectImageType(data []byte) string {
+	switch contentType := http.DetectContentType(data); contentType {
+	case "image/png", "image/jpeg", "image/gif", "image/webp":
+		return contentType
+	default:
+		return ""
+	}
 }

@@ -87,7 +87,7 @@ func (s *Server) logError(err error) {
 	for errors.Unwrap(cause) != nil {
 		cause = errors.Unwrap(cause)
 	}
-	s.logger.Error("failed to serve a web UI page", zap.Error(err), zap.NamedError("cause", cause))
+	s.Logger().Error("failed to serve a web UI page", zap.Error(err), zap.NamedError("cause", cause))
 }
 
 // unreadableView lists the files that a query could not read, to warn that its result is incomplete.

@@ -7,7 +7,6 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"html/template"
 	"maps"
 	"net/http"
@@ -25,10 +24,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
-
-func exchangePath(key table.Key) string {
-	return "/exchange/" + url.PathEscape(key.String())
-}
 
 // formatParameter names the format in which an exchange is shown.
 const formatParameter = "_format"
@@ -99,7 +94,7 @@ type metadataEntry struct {
 	IsFolded bool
 }
 
-func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleExchange(w http.ResponseWriter, r *request) error {
 	x, err := r.selectExchange(table.Query{WithScores: true})
 	if err != nil {
 		return err
@@ -110,10 +105,10 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	if cost := s.prices.Cost(x); cost.Valid {
 		view.Cost = s.formatCost(cost.Decimal.InexactFloat64())
 	}
-	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.isOperator)
+	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.IsOperator())
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
-	if s.isOperator {
+	if s.IsOperator() {
 		resolved, err := r.withHistory(x)
 		if err != nil {
 			return err
@@ -158,21 +153,6 @@ func newOwnerViews(x *table.Exchange, filter urlFilter, marker *markup.Marker) [
 	add("User", "user_id", x.UserID)
 	add("Session", "session_id", x.SessionID)
 	return views
-}
-
-// exchange reads the exchange whose key is in the path.
-func (r *request) exchange() (*table.Exchange, error) {
-	return r.selectExchange(table.Query{})
-}
-
-// selectExchange reads the exchange whose key is in the URL path, using the projection and other options of query.
-func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
-	key, err := table.ParseKey(r.PathValue("key"))
-	if err != nil {
-		return nil, fmt.Errorf("request %w", table.ErrNotFound)
-	}
-	query.Filter = key.Filter()
-	return table.First(r.Context(), r.querier, query)
 }
 
 func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exchangeView {

@@ -211,10 +211,6 @@ func (p driftPeriods) parameters() []string {
 		usualSinceParameter, formatInstant(p.Window.Since), usualUntilParameter, formatInstant(p.Window.Until))
 }
 
-func formatInstant(t time.Time) string {
-	return t.UTC().Format(time.RFC3339Nano)
-}
-
 // usualMenu is the form that selects the drift baseline, which the UI calls the usual period.
 type usualMenu struct {
 	Presets []link

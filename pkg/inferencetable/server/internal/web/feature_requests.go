@@ -75,7 +75,7 @@ type featureRequest struct {
 	Row   int
 }
 
-func (s *Server) handleFeature(w http.ResponseWriter, r *request) error {
+func (s *driftPages) handleFeature(w http.ResponseWriter, r *request) error {
 	var view featureView
 	err := s.withDrift(r, func(ctx context.Context, page *driftPage) (err error) {
 		view, err = loadFeatureView(ctx, r, page)

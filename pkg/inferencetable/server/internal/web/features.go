@@ -23,8 +23,7 @@ import (
 )
 
 const (
-	featuresPath = "/features"
-	featurePath  = "/features/requests"
+	featurePath = "/features/requests"
 
 	// serviceParameter is the URL parameter that selects a service. Its value comes from serviceID.
 	serviceParameter = "_service"
@@ -47,7 +46,7 @@ type driftPage struct {
 }
 
 // withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
-func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
+func (s *driftPages) withDrift(r *request, use func(context.Context, *driftPage) error) error {
 	// A comparison reads the bodies of a sample, and shows only their distribution.
 	ctx, cancel := context.WithTimeout(readlog.Skip(r.Context()), driftTimeout)
 	defer cancel()
@@ -63,7 +62,7 @@ func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) err
 	return err
 }
 
-func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
+func (s *driftPages) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
 	choice, err := parsePeriodChoice(r)
 	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}, invalid: err}
 	var listed drift.Period
@@ -189,14 +188,14 @@ func labelBins(bins []drift.Bin) []drift.Bin {
 	return bins
 }
 
-func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
+func (s *driftPages) handleFeatures(w http.ResponseWriter, r *request) error {
 	var view featuresView
 	status := http.StatusOK
 	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
 		view = newFeaturesView(r, page)
 		if page.invalid != nil {
 			status, view.Error = statusCode(page.invalid), page.invalid.Error()
-		} else if s.isOperator && page.hasService {
+		} else if s.IsOperator() && page.hasService {
 			view.Command = driftCommand(r, page)
 		}
 		return nil
@@ -209,7 +208,7 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 }
 
 // renderFeaturesError shows an error that keeps the page from listing its services, as in the time range.
-func (s *Server) renderFeaturesError(w http.ResponseWriter, r *request, err error) {
+func (s *driftPages) renderFeaturesError(w http.ResponseWriter, r *request, err error) {
 	s.renderPage(w, r, statusCode(err), "Features", "features.html", featuresView{Error: err.Error()})
 }
 

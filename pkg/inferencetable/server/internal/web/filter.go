@@ -20,9 +20,13 @@ import (
 const (
 	// maxFilterBytes bounds an encoded filter, which every link of the list repeats.
 	maxFilterBytes = 4000
-	// aggregationTimeout bounds the queries for charts and value lists.
-	aggregationTimeout = 20 * time.Second
 )
+
+// sortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
+const sortParameter = "_sort"
+
+// costSort orders by cost, which the UI computes because the table stores none. It lists only the most expensive rows.
+var costSort = table.Sort{By: "cost", IsDescending: true}
 
 // urlFilter is a filter together with its URL parameters. Links carry the parameters as the user wrote them, except
 // that the time range is rewritten to mean the same in every time zone.
@@ -209,85 +213,19 @@ func (f urlFilter) toggle(field, value string) link {
 	return newFilterLink(usage.ValueLabel(value), f.forNewList().url(f.page), isCurrent)
 }
 
-// attributeField returns the field that filters by a metadata attribute. For userid that is the column user_id.
-func attributeField(attribute string) string {
-	for _, column := range table.Columns {
-		if attribute != "" && column.Attribute == attribute {
-			return column.Name
-		}
+// parseListSort parses the value of sortParameter. It returns the zero value for the default order, newest first.
+func parseListSort(text string) (table.Sort, error) {
+	if text == costSort.String() {
+		return costSort, nil
 	}
-	return table.MetadataField(attribute)
+	sort, err := table.ParseSort(text)
+	if sort.By == table.TimeColumn.Name && sort.IsDescending {
+		return table.Sort{}, nil
+	}
+	return sort, err
 }
 
-// fieldLabel is what a menu or a tag calls a field: "user" for user_id, and "helpful score" for score.helpful.
-func fieldLabel(field string) string {
-	if name, isScore := strings.CutPrefix(field, table.ScorePrefix); isScore {
-		return name + " score"
-	}
-	if field == "user_id" || field == "session_id" {
-		return strings.TrimSuffix(field, "_id")
-	}
-	return field
-}
-
-// filterForm is the template data for the search box, which shows the filter as text, and for the menus that edit it.
-type filterForm struct {
-	Text   string
-	Fields []fieldMenu
-	// Sort is the order of the list, which a new filter keeps.
-	Sort string
-	// Options holds the time range and the page's own URL parameters, which the form preserves.
-	Options url.Values
-	// ClearURL links to the page without any conditions. It is empty if the filter has none.
-	ClearURL string
-	// AllTimeURL repeats the search without a time range. It is offered when nothing matches.
-	AllTimeURL string
-	// Searched describes the filter's conditions and search words. It is shown when nothing matches.
-	Searched string
-}
-
-type fieldMenu struct {
-	Name string
-	// Values are the alternatives that the field must equal, and Comparisons its other conditions, such as ">800".
-	Values, Comparisons []string
-	// ValuesURL loads the menu's values. The browser first updates it with the current text of the search box.
-	ValuesURL string
-}
-
-// commonFields are the fields for which the filter form always shows a menu.
-var commonFields = []string{"service", "status", "failed", "model", table.ToolField, "user_id"}
-
-// newFilterForm builds menus for the common fields, for the fields in the filter, and for the given metadata attributes
-// and other fields.
-func newFilterForm(filter urlFilter, attributes []string, fields ...string) filterForm {
-	cleared := urlFilter{period: filter.period, options: filter.options}
-	form := filterForm{Text: filter.searchBox(), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
-	if !filter.isEmpty() {
-		form.ClearURL = cleared.url(filter.page)
-		form.Searched = filter.ExplainEmpty()
-	}
-
-	others := append(slices.Collect(maps.Keys(filter.Where)), fields...)
-	comparisons := make(map[string][]string)
-	for _, c := range filter.Comparisons {
-		if !c.Operator.SearchesText() && c.Field != table.TimeColumn.Name {
-			others, comparisons[c.Field] = append(others, c.Field), append(comparisons[c.Field], string(c.Operator)+c.Value)
-		}
-	}
-	for _, attribute := range attributes {
-		others = append(others, attributeField(attribute))
-	}
-	others = slices.DeleteFunc(others, func(name string) bool { return slices.Contains(commonFields, name) })
-	slices.Sort(others)
-
-	for _, name := range slices.Concat(commonFields, slices.Compact(others)) {
-		path := strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)
-		form.Fields = append(form.Fields, fieldMenu{
-			Name:        name,
-			Values:      filter.parameters[name],
-			Comparisons: comparisons[name],
-			ValuesURL:   cleared.url(path, table.SearchParameter, form.Text, sortParameter, filter.sort.String()),
-		})
-	}
-	return form
+// pageURL is like url, and keeps the page of the list: for the links to a row's details, and for those back.
+func (f urlFilter) pageURL(path string, pairs ...string) string {
+	return f.url(path, slices.Concat(f.position, pairs)...)
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
+// maxNameBytes bounds a name or a label that comes from an exchange.
+const maxNameBytes = 200
+
 // formatClock formats a time in UTC, with the date unless it is today. app.js converts it to the user's time zone.
 func formatClock(timestamp table.Timestamp, now time.Time) string {
 	t := timestamp.Time()
@@ -31,10 +34,6 @@ func formatDuration(milliseconds *int64) string {
 	return format.Milliseconds(*milliseconds)
 }
 
-func (s *Server) formatCost(amount float64) string {
-	return format.Money(amount, s.prices.Currency)
-}
-
 func formatExchangeTokens(x *table.Exchange) string {
 	var counts []string
 	if x.InputTokens != nil {
@@ -44,13 +43,6 @@ func formatExchangeTokens(x *table.Exchange) string {
 		counts = append(counts, format.Count(*x.OutputTokens)+" out")
 	}
 	return strings.Join(counts, ", ")
-}
-
-func formatConversationTokens(conversation table.Conversation) string {
-	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
-		return ""
-	}
-	return format.Count(conversation.InputTokens) + " in, " + format.Count(conversation.OutputTokens) + " out"
 }
 
 // statusBadge shows whether an exchange succeeded. Class is a CSS class.
@@ -82,4 +74,8 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 	default:
 		return statusBadge{Class: "success", Label: code, Title: "Succeeded"}
 	}
+}
+
+func formatInstant(t time.Time) string {
+	return t.UTC().Format(time.RFC3339Nano)
 }

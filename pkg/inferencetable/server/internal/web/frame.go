@@ -26,7 +26,7 @@ var tabs = []tab{
 	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}, sharesFilter: true},
 	{label: "Usage", path: usagePath, sharesFilter: true},
 	{label: "Features", path: featuresPath},
-	{label: "Replays", path: "/replays", sections: []string{"replay", "compare"}, isOperatorOnly: true},
+	{label: "Replays", path: replaysPath, sections: []string{"replay", "compare"}, isOperatorOnly: true},
 }
 
 // findTab returns the tab that a path belongs to. The default is the tab of the request list.
@@ -74,7 +74,7 @@ func (s *Server) newFrame(r *request, title string) frameView {
 		case current.path:
 			view.Current = "location"
 		}
-		if s.isOperator || !entry.isOperatorOnly {
+		if s.IsOperator() || !entry.isOperatorOnly {
 			frame.Tabs = append(frame.Tabs, view)
 		}
 	}
@@ -83,7 +83,17 @@ func (s *Server) newFrame(r *request, title string) frameView {
 
 // renderPage renders a full page: the shared header, the named template with view, and the footer.
 func (s *Server) renderPage(w http.ResponseWriter, r *request, status int, title, templateName string, view any) {
-	s.render(w, status, "header", s.newFrame(r, title))
+	s.beginPage(w, r, status, title)
 	s.write(w, templateName, view)
+	s.endPage(w, r)
+}
+
+// beginPage writes the status and the shared header of a page that is rendered in parts.
+func (s *Server) beginPage(w http.ResponseWriter, r *request, status int, title string) {
+	s.render(w, status, "header", s.newFrame(r, title))
+}
+
+// endPage writes the footer of a page that is rendered in parts.
+func (s *Server) endPage(w http.ResponseWriter, r *request) {
 	s.write(w, "footer", footerView{Groups: r.groups, Teams: r.teams})
 }

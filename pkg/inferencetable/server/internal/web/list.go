@@ -45,13 +45,9 @@ const (
 	scoreMenusTimeout = 3 * time.Second
 )
 
-// The URL parameters of the list, in addition to the filter.
-const (
-	// beforeParameter and asOfParameter set the pagination fields Before and AsOf of a [table.ConversationQuery]. While
-	// the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
-	beforeParameter = "_before"
-	asOfParameter   = "_as_of"
-)
+// asOfParameter and beforeParameter set the pagination fields AsOf and Before of a [table.ConversationQuery].
+// While the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
+const asOfParameter = "_as_of"
 
 type listView struct {
 	Form     filterForm
@@ -108,7 +104,7 @@ type listRow struct {
 	Match        rowMatch
 }
 
-func (s *Server) handleList(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleList(w http.ResponseWriter, r *request) error {
 	isPaused := r.URL.Query().Has(pausedParameter)
 	if isPaused && r.filter.Until.IsZero() && r.filter.Since.Before(r.now) {
 		http.Redirect(w, r.Request, s.externalURL(pausedURL(r)), http.StatusSeeOther)
@@ -119,7 +115,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	recorded := r.Context()
 	r.Request = r.WithContext(readlog.Skip(recorded))
 
-	start := s.now()
+	start := s.Now()
 	asOf, err := listAsOf(r)
 	if err != nil {
 		return err
@@ -133,9 +129,9 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	switch {
 	case r.filter.sort == costSort:
 		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
-		page, err = hits.readPage(s.searchMostExpensive(r.Context(), r.endingAt(asOf), columns), math.MaxInt)
+		page, err = hits.readPage(s.searchMostExpensive(r.Context(), endingAt(*r, asOf), columns), math.MaxInt)
 	case r.filter.isSorted():
-		page, sortedNext, err = querySortedList(r.endingAt(asOf), hits)
+		page, sortedNext, err = querySortedList(endingAt(*r, asOf), hits)
 	default:
 		if query, err = parseListQuery(r, asOf); err == nil {
 			page, err = queryList(r, query, hits)
@@ -162,7 +158,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	view.Form = newListForm(r, page.Conversations)
 	view.AsOf, view.Since = formatKey(asOf), r.filter.fixedSince()
 	view.Download = newDownloadMenu(r)
-	pinned := r.pinnedRange(asOf)
+	pinned := pinnedRange(r, asOf)
 	if !view.IsLive { // The links of a live list outlast its rows, so app.js pins them.
 		view.Download, view.TotalURL = newDownloadMenu(r, pinned...), r.filter.url("/total", pinned...)
 	}
@@ -191,13 +187,13 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 }
 
 // pollIntervalMS returns the delay until the next poll. It grows with the time that the queries took since start.
-func (s *Server) pollIntervalMS(start time.Time) int64 {
-	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
+func (s *queryPages) pollIntervalMS(start time.Time) int64 {
+	return max(minPollInterval, pollIntervalFactor*s.Now().Sub(start)).Milliseconds()
 }
 
 // sumTurns returns the totals of each row. It reads a conversation's turns again, for their scores, and because its
 // token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
-func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, error) {
+func (s *queryPages) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, error) {
 	totals := make([]*turnSum, len(rows))
 	filter := r.filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
@@ -233,7 +229,7 @@ func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, er
 }
 
 // formatCosts returns the cost of each row, or "" if it is unknown.
-func (s *Server) formatCosts(totals []*turnSum) []string {
+func (s *queryPages) formatCosts(totals []*turnSum) []string {
 	amounts := make([]float64, len(totals))
 	for i, total := range totals {
 		amounts[i] = total.Cost.Decimal.InexactFloat64()

@@ -53,7 +53,7 @@ var downloadFormats = []downloadFormat{
 
 // handleListDownload exports the listed requests as a file. It writes a temporary file first, so that a failure yields
 // an error page, and Content-Length lets the browser detect a broken download.
-func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleListDownload(w http.ResponseWriter, r *request) error {
 	i := slices.IndexFunc(downloadFormats, func(f downloadFormat) bool { return f.Name == r.PathValue("format") })
 	if i < 0 {
 		return fmt.Errorf("format %w", table.ErrNotFound)
@@ -64,7 +64,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	r = r.endingAt(asOf)
+	r = endingAt(*r, asOf)
 	ctx, cancel := context.WithTimeout(r.Context(), downloadTimeout)
 	defer cancel()
 	if err := membudget.Reserve(ctx, downloadMemory); err != nil {
@@ -121,7 +121,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 
 // newExporter returns an exporter of the listed requests. For chats after a search, it adds the other turns of their
 // conversations.
-func (s *Server) newExporter(ctx context.Context, r *request, chosen downloadFormat) (*export.Exporter, error) {
+func (s *queryPages) newExporter(ctx context.Context, r *request, chosen downloadFormat) (*export.Exporter, error) {
 	exporter := &export.Exporter{Querier: r.querier, Filter: r.filter.Filter, Prices: s.prices}
 	conditions, hasSearch := withoutSearch(r.filter.Filter)
 	if chosen.Name != "chats" || !hasSearch {
@@ -145,7 +145,7 @@ func (s *Server) newExporter(ctx context.Context, r *request, chosen downloadFor
 }
 
 // selectDownload yields the listed requests for a download, up to its row limit, with the columns that query selects.
-func (s *Server) selectDownload(
+func (s *queryPages) selectDownload(
 	ctx context.Context, r *request, query table.Query, chosen downloadFormat,
 ) iter.Seq2[*table.Exchange, error] {
 	if r.filter.sort == costSort {

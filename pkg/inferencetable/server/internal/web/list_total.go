@@ -42,8 +42,8 @@ const liveParameter, livePoll = "_live", "poll"
 // maxResentCheck bounds the matches among which the resent turns are counted, because that reads their bodies.
 const maxResentCheck = 1000
 
-func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
-	start := s.now()
+func (s *queryPages) handleTotal(w http.ResponseWriter, r *request) error {
+	start := s.Now()
 	query := table.AggregateQuery{
 		Filter: r.filter.Filter, GroupBy: []string{table.InferenceStatusColumn.Name}, IsWeighted: true,
 	}
@@ -88,6 +88,6 @@ func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-func (s *Server) describeMissingKeys(r *request, filter table.Filter) string {
+func (s *queryPages) describeMissingKeys(r *request, filter table.Filter) string {
 	return erasure.Table{Querier: r.querier, TeamBy: s.teamBy}.DescribeMissingKeys(r.Context(), filter)
 }

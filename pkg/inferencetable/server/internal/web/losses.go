@@ -32,7 +32,7 @@ type lossesView struct {
 	ModelsURL, AllTimeURL string
 }
 
-func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
+func (s *operatorPages) handleLosses(w http.ResponseWriter, r *request) error {
 	r.filter.page = lossesPath
 	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("list removals: %w", err)
 	}
 	s.renderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
-		Now:          s.now().UTC(),
+		Now:          s.Now().UTC(),
 		CountedUntil: usage.CountedUntil(summaries).UTC(),
 		Service:      r.filter.parameters.Get("service"),
 		Summaries:    summaries,
@@ -55,7 +55,7 @@ func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 }
 
 // lossesLink returns a link to the "Missing events" page. Its label summarizes the range's losses, and may be empty.
-func (s *operatorServer) lossesLink(r *request) link {
+func (s *operatorPages) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
 	result := link{URL: r.filter.url(lossesPath)}
@@ -87,7 +87,7 @@ func (s *operatorServer) lossesLink(r *request) link {
 
 // lostBodies returns links to the user's exchanges in the time range that have lost a body. It counts rows, because the
 // completeness summaries are not divided by team.
-func (s *Server) lostBodies(r *request) []link {
+func (s *queryPages) lostBodies(r *request) []link {
 	const maxReasons = 5
 
 	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)

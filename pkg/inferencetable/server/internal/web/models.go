@@ -22,7 +22,6 @@ import (
 )
 
 const (
-	modelsPath   = "/models"
 	maxModelRows = 1000
 )
 
@@ -70,7 +69,7 @@ type modelLine struct {
 	Failing, Abandoned []link
 }
 
-func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleModels(w http.ResponseWriter, r *request) error {
 	filter := r.filter.withoutConditions()
 	period := table.Filter{Since: r.filter.Since, Until: cmp.Or(r.filter.Until, r.now)}
 	ctx, cancel, err := r.chooseEngine(&period, usageTimeout)
@@ -129,7 +128,7 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-func (s *Server) renderModelsError(w http.ResponseWriter, r *request, err error) {
+func (s *queryPages) renderModelsError(w http.ResponseWriter, r *request, err error) {
 	s.renderPage(w, r, statusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
 }
 

@@ -27,7 +27,7 @@ type serviceAnalyses struct {
 
 // findAnalyses finds the services that have input features, several Revisions or drift, without reading bodies. It
 // includes a drift check only if the querier can see that team's requests, so that nothing leaks between teams.
-func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period table.Filter) (serviceAnalyses, error) {
+func (s *queryPages) findAnalyses(ctx context.Context, querier table.Querier, period table.Filter) (serviceAnalyses, error) {
 	type componentKey struct {
 		serviceKey
 		component string
@@ -102,10 +102,7 @@ func newDriftLabel(check monitor.Check) driftLabel {
 	service, period := check.Service, check.Period
 	// Round up to a whole second, which is easier to read in links and commands.
 	period.Until = period.Until.Truncate(time.Second).Add(time.Second)
-	parameters := append(driftPeriods{Current: period}.parameters(), serviceParameter, serviceID(service))
-	label := driftLabel{
-		URL: urlFilter{}.url(featuresPath, parameters...), Columns: check.Drifted, CheckedAt: check.Period.Until,
-	}
+	label := driftLabel{URL: driftURL(service, period), Columns: check.Drifted, CheckedAt: check.Period.Until}
 	if service.Model != service.Name {
 		label.Model = service.Model
 	}

@@ -7,40 +7,68 @@ package web
 
 import (
 	"net/http"
+	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
-// operatorServer adds the pages that write to the table, send requests, or show what is not divided by team.
-type operatorServer struct {
+// Options configures the operator's UI.
+type Options struct {
+	// Store and Replays are required.
+	Store   wholetable.Table
+	Replays *replaycache.Cache
+	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
+	TeamBy string
+	// Prices is the optional price list. If it is nil, no page shows a cost.
+	Prices *usage.Prices
+	// Drift optionally returns the latest drift check of each model, for all teams.
+	Drift func() []monitor.Check
+	// Notice is shown at the top of each page.
+	Notice string
+	// Refusal optionally says why the table refuses all events. It returns "" if the table does not.
+	Refusal func() string
+	// AllowLoopback lets users replay requests to localhost. Set it only if the UI requires a token. A UI without a token
+	// runs in a pod, where localhost is the table server itself.
+	AllowLoopback bool
+	// Budget limits the memory of concurrent page requests. If it is nil, there is no limit.
+	Budget *membudget.Budget
+	// Now defaults to time.Now, and Logger to no logging.
+	Now    func() time.Time
+	Logger *zap.Logger
+}
+
+// operatorPages serves the pages that need the whole store: they write to the table, or show what is not divided by team.
+type operatorPages struct {
 	*Server
-	store         wholetable.Table
-	replays       *replaycache.Cache
-	allowLoopback bool
+	store  wholetable.Table
+	teamBy string
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and missing events, and can send requests again.
-func New(options Options) *Server {
-	s := &operatorServer{
-		Server: newServer(options), store: options.Store, replays: options.Replays, allowLoopback: options.AllowLoopback,
-	}
-	s.isOperator = true
-	s.authorize = func(*http.Request) (viewer, error) { return viewer{querier: options.Store}, nil }
-	s.addLosses = func(view *listView, r *request) { view.Losses = s.lossesLink(r) }
+func New(options Options) http.Handler {
+	server := newServer(siteOptions{
+		Authorize:  func(*http.Request) (viewer, error) { return viewer{querier: options.Store}, nil },
+		IsOperator: true,
+		Notice:     options.Notice, Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
+	})
 
-	s.handle("GET "+lossesPath, s.handleLosses)
-	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
-	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
-	s.handleRoute("POST /exchange/{key}/resend", route{handler: s.handleResend, account: replayAccount})
-	s.handle("GET "+comparePath, s.handleCompareForm)
-	s.handleRoute("POST "+comparePath, route{handler: s.handleCompare, account: replayAccount})
+	operator := &operatorPages{Server: server, store: options.Store, teamBy: options.TeamBy}
+	server.handle("GET "+lossesPath, operator.handleLosses)
+	server.handle("POST /exchange/{key}/thumb", operator.handleThumb)
 
-	// Replay results are not stored in the table, and are filtered by their own field, outcome.
-	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, hasOwnFields: true})
-	return s.Server
+	pages := &queryPages{Server: server, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
+	pages.addLosses = func(view *listView, r *request) { view.Losses = operator.lossesLink(r) }
+	pages.register()
+
+	registerReplay(server, options.Replays)
+	registerCompare(server, compareOptions{
+		Models: options.Store, Replays: options.Replays, AllowLoopback: options.AllowLoopback,
+	})
+	return server
 }

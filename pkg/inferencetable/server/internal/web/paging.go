@@ -6,26 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
-
-// keyParameter returns the exchange key in a URL parameter, or nil if there is none.
-func (r *request) keyParameter(name string) (*table.Key, error) {
-	text := r.URL.Query().Get(name)
-	if text == "" {
-		return nil, nil
-	}
-	key, err := table.ParseKey(text)
-	if err != nil {
-		return nil, fmt.Errorf("parameter %s: %w", name, err)
-	}
-	return &key, nil
-}
 
 // formatKey is the inverse of keyParameter.
 func formatKey(key *table.Key) string {
@@ -54,7 +39,7 @@ func listAsOf(r *request) (*table.Key, error) {
 }
 
 // endingAt returns a copy of the request whose filter omits the exchanges after a key, which may be nil.
-func (r request) endingAt(key *table.Key) *request {
+func endingAt(r request, key *table.Key) *request {
 	if key != nil && (r.filter.Until.IsZero() || key.Time.Time().Before(r.filter.Until)) {
 		r.filter.Until = (key.Time + 1).Time()
 	}
@@ -62,17 +47,12 @@ func (r request) endingAt(key *table.Key) *request {
 }
 
 // pinnedRange returns the URL parameters of a range that neither the clock nor a new request moves.
-func (r *request) pinnedRange(asOf *table.Key) []string {
+func pinnedRange(r *request, asOf *table.Key) []string {
 	if asOf == nil || asOf.Time.Time().Before(r.filter.Since) {
 		return nil // The list is empty.
 	}
-	until := r.endingAt(asOf).filter.Until.In(r.now.Location()).Format(time.RFC3339Nano)
+	until := endingAt(*r, asOf).filter.Until.In(r.now.Location()).Format(time.RFC3339Nano)
 	return []string{table.SinceParameter, r.filter.fixedSince(), table.UntilParameter, until}
-}
-
-// pageURL is like url, and keeps the page of the list: for the links to a row's details, and for those back.
-func (f urlFilter) pageURL(path string, pairs ...string) string {
-	return f.url(path, slices.Concat(f.position, pairs)...)
 }
 
 // maxPageOverflow bounds the extra rows of a full page. Rows that share the last key must stay on the page, because the

@@ -168,7 +168,7 @@ type contextView struct {
 
 // readContext loads the requests that are related to x. It reports errors in the view, so that the page still renders.
 // matchesResult says that a search word occurs in the tool results at the end of the request.
-func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) contextView {
+func (s *queryPages) readContext(r *request, x *table.Exchange, matchesResult bool) contextView {
 	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
 	defer cancel()
 

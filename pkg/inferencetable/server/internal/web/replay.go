@@ -58,7 +58,7 @@ type replaysEntry struct {
 	PageURL string
 }
 
-func (s *operatorServer) handleReplays(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplays(w http.ResponseWriter, r *request) error {
 	replays := s.replays.List()
 	if before := r.URL.Query().Get(beforeParameter); before != "" {
 		isCursor := func(cached *replaycache.Replay) bool { return cached.Name == before }
@@ -69,7 +69,7 @@ func (s *operatorServer) handleReplays(w http.ResponseWriter, r *request) error 
 	view.CompareURL = r.filter.url(comparePath)
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
-		view.OlderURL = r.filter.url("/replays", beforeParameter, replays[replaysPerPage-1].Name)
+		view.OlderURL = r.filter.url(replaysPath, beforeParameter, replays[replaysPerPage-1].Name)
 	}
 	for _, cached := range replays {
 		saved, err := newSavedReplay(r, cached)
@@ -117,7 +117,7 @@ type replayRow struct {
 }
 
 // handleReplay shows the report, and a page of the results.
-func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplay(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
 
 	view := replayView{
 		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)},
-		BackURL:    r.filter.withoutConditions().url("/replays"),
+		BackURL:    r.filter.withoutConditions().url(replaysPath),
 		Outcomes:   newOutcomeLinks(saved, r.filter),
 	}
 	entries := saved.cached.Entries(r.filter.Only(outcomeField))
@@ -230,7 +230,7 @@ type replayResultView struct {
 }
 
 // handleReplayResult shows one result beside the recorded exchange.
-func (s *operatorServer) handleReplayResult(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayResult(w http.ResponseWriter, r *request) error {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
 		return errNoResult

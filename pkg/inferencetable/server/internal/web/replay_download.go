@@ -49,7 +49,7 @@ type downloadedResult struct {
 	IsOpen     bool
 }
 
-func (s *operatorServer) handleReplayHTML(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayHTML(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func newResultJSON(pair resultPair) resultJSON {
 }
 
 // handleReplayJSON streams all results, in the order of their requests.
-func (s *operatorServer) handleReplayJSON(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayJSON(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ type replayJob struct {
 
 // runReplay runs a job, saves its results, and returns the replay's name. If it ends early, it saves the results so
 // far as an interrupted replay. It fails without saving if the model never responds, which usually means a wrong URL.
-func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
+func (s *comparePages) runReplay(ctx context.Context, job *replayJob) (string, error) {
 	options := replay.Options{
 		Target:          job.target,
 		Comparer:        replay.DefaultComparer(),
@@ -60,7 +60,7 @@ func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string,
 		OnRefusal:       job.onRefusal,
 		OnResult:        job.onResult,
 	}
-	job.report.Setup = replay.NewSetup(options, s.now())
+	job.report.Setup = replay.NewSetup(options, s.Now())
 	name, err := s.replays.SaveReplay(ctx, job.results(ctx, replay.New(options)), func() []byte {
 		// All of its numbers are finite.
 		summary, _ := json.Marshal(storedReport{Report: *job.report.Summary(), Selection: job.selection})
@@ -119,7 +119,7 @@ type replayProblem struct {
 	IsInvalidJSON, AllowsAnyText bool
 }
 
-func (s *Server) newReplayProblem(r *request, err error) replayProblem {
+func (s *comparePages) newReplayProblem(r *request, err error) replayProblem {
 	s.logError(err)
 	return replayProblem{
 		Message:       describeError(err),
@@ -145,7 +145,7 @@ type replayEndView struct {
 
 // streamReplay runs a job of total requests, and writes its page as the results arrive. The replay ends with the
 // request, so closing the page interrupts it. resultPath returns the page that follows, given the replay's name.
-func (s *operatorServer) streamReplay(
+func (s *comparePages) streamReplay(
 	w http.ResponseWriter, r *request, job *replayJob, total int, resultPath func(name string) string,
 ) {
 	var mu sync.Mutex
@@ -156,14 +156,14 @@ func (s *operatorServer) streamReplay(
 		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the progress back.
-	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
+	s.beginPage(w, r, http.StatusOK, "Compare models")
 	progress := replayProgressView{Total: total}
 	send(func() { s.write(w, "replay-start", progress) })
 	var waitEnd time.Time
 	job.onRefusal = func(refusal replay.Refusal) {
 		send(func() {
 			if refusal.GiveUpReason == "" {
-				progress.Wait, waitEnd = refusal.String(), s.now().Add(refusal.Delay)
+				progress.Wait, waitEnd = refusal.String(), s.Now().Add(refusal.Delay)
 				s.write(w, "replay-progress", progress)
 			}
 		})
@@ -171,7 +171,7 @@ func (s *operatorServer) streamReplay(
 	job.onResult = func(result replay.Result) {
 		send(func() {
 			// Other requests can finish during a wait.
-			if !s.now().Before(waitEnd) {
+			if !s.Now().Before(waitEnd) {
 				progress.Wait = ""
 			}
 			skipped := sumCounts(job.report.Summary().Skipped)
@@ -198,7 +198,7 @@ func (s *operatorServer) streamReplay(
 		end.ResultURL = r.filter.withoutConditions().url(resultPath(name))
 	}
 	s.write(w, "replay-end", end)
-	s.write(w, "footer", footerView{})
+	s.endPage(w, r)
 }
 
 // repeat calls a function at an interval. After stop has returned, no call is running.

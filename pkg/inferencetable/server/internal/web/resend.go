@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
@@ -23,15 +22,9 @@ import (
 )
 
 const (
-	// replayParameter names an earlier replay of the request, whose values the form starts with.
-	replayParameter = "_replay"
 	// anyTextField is the form field that confirms an edit which is not valid JSON.
 	anyTextField = "any_text"
 )
-
-func resendPath(key table.Key) string {
-	return exchangePath(key) + "/resend"
-}
 
 type resendFormView struct {
 	ExchangeURL, DownloadURL, FileName string
@@ -47,12 +40,12 @@ type resendFormView struct {
 }
 
 // handleResendForm renders the "Send again" page, on which the user can edit a request and choose its target.
-func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleResendForm(w http.ResponseWriter, r *request) error {
 	return s.renderResendForm(w, r, nil)
 }
 
 // renderResendForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
-func (s *operatorServer) renderResendForm(w http.ResponseWriter, r *request, submitErr error) error {
+func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submitErr error) error {
 	recorded, err := r.exchange()
 	if err != nil {
 		return err
@@ -72,8 +65,8 @@ func (s *operatorServer) renderResendForm(w http.ResponseWriter, r *request, sub
 
 	view := resendFormView{
 		ExchangeURL: r.filter.url(exchangePath(x.Key())),
-		DownloadURL: requestBody(recorded).URL,
-		FileName:    requestBody(recorded).fileName(),
+		DownloadURL: exchangePath(recorded.Key()) + "/request",
+		FileName:    bodyFileName("request", recorded.Request, recorded.RequestBinary),
 		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
 		Request:     editableRequest(x),
@@ -111,7 +104,7 @@ type resendValues struct {
 }
 
 // restoreReplay returns the values that the replay in the URL has used for x.
-func (s *operatorServer) restoreReplay(r *request, x *table.Exchange) (resendValues, error) {
+func (s *comparePages) restoreReplay(r *request, x *table.Exchange) (resendValues, error) {
 	cached, err := s.replays.Get(r.URL.Query().Get(replayParameter))
 	if err != nil {
 		return resendValues{}, err
@@ -132,7 +125,7 @@ func (s *operatorServer) restoreReplay(r *request, x *table.Exchange) (resendVal
 
 // chooseModel returns the name that replaces the model in the submitted request, or "". The user can name a model in
 // the field for it or in the request's text. If the two differ, the one that the user has changed counts.
-func (s *operatorServer) chooseModel(r *request, inField string) (string, error) {
+func (s *comparePages) chooseModel(r *request, inField string) (string, error) {
 	if inField == "" || !r.PostForm.Has("request") {
 		return inField, nil
 	}
@@ -153,11 +146,6 @@ func (s *operatorServer) chooseModel(r *request, inField string) (string, error)
 		return "", table.Invalidf(
 			"the model name is %.100q, but the request names %.100q: clear the name, or make them equal", inField, inText)
 	}
-}
-
-// withHistory returns the exchange as replay would send it, with any server-side history inlined.
-func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
-	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
 }
 
 // editableRequest returns the request body for a <textarea>, or "" if it is too long or the browser would corrupt it.
@@ -197,7 +185,7 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 
 // handleResend sends a request as the user has edited it. It saves the result as a replay, which has a URL and a
 // download.
-func (s *operatorServer) handleResend(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleResend(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err == nil {
 		target.Model, err = s.chooseModel(r, target.Model)

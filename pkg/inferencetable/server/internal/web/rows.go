@@ -24,30 +24,9 @@ const (
 	maxTableRows     = 100
 	maxTableFeatures = 50
 	maxTableOutputs  = 20
-	maxCellBytes     = 200
 	// maxTableCells limits the values that are parsed from a body. Showing even the first rows requires parsing them all.
 	maxTableCells = 100_000
 )
-
-// The URL parameters that select a cell of that table. Each index counts from 0, and the table shows the page of rows,
-// features and outputs that has them.
-const (
-	rowIndexParameter     = "_row"
-	featureIndexParameter = "_feature_index"
-	outputIndexParameter  = "_output_index"
-	// markParameter is the name of the column parameter whose cell is marked.
-	markParameter = "_mark"
-)
-
-// cellURL leads to a cell of an exchange. If column is negative, it leads to the row.
-func cellURL(filter urlFilter, key table.Key, row, column int, isOutput bool) string {
-	columnIndex := featureIndexParameter
-	if isOutput {
-		columnIndex = outputIndexParameter
-	}
-	return filter.url(exchangePath(key),
-		rowIndexParameter, strconv.Itoa(row), columnIndex, strconv.Itoa(column), markParameter, columnIndex) + "#cell"
-}
 
 // tableWindow is the part of the rows, the features or the outputs that is shown: from start up to end.
 type tableWindow struct {
@@ -88,11 +67,6 @@ type rowView struct {
 	// IsMarked is true for the selected row, if it lacks the selected column.
 	IsMarked          bool
 	Outputs, Features []cellView
-}
-
-type cellView struct {
-	Text                string
-	IsMissing, IsMarked bool
 }
 
 // newRowsView shows the part of a batch that query selects. pageURL links to the same page with other parameters.
@@ -166,27 +140,6 @@ func (w tableWindow) cells(frame *rows.Frame, row int) []cellView {
 		views = append(views, newCellView(cell, w.parameter == outputIndexParameter))
 	}
 	return views
-}
-
-// newCellView formats a cell. The numbers of an output are rounded as in the request list.
-func newCellView(cell rows.Cell, isOutput bool) cellView {
-	switch {
-	case cell.Kind != rows.CellNumber:
-		text := formatCategory(strutil.Truncate(cell.Category, maxCellBytes))
-		return cellView{Text: text, IsMissing: cell.Kind == rows.CellMissing}
-	case isOutput:
-		return cellView{Text: rows.RoundPrediction(cell.Number)}
-	default:
-		return cellView{Text: cell.String()}
-	}
-}
-
-// formatCategory quotes a string that would look like a number.
-func formatCategory(category string) string {
-	if _, err := strconv.ParseFloat(strings.TrimSpace(category), 64); err == nil {
-		return strconv.Quote(category)
-	}
-	return category
 }
 
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.

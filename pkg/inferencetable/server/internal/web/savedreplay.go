@@ -60,7 +60,7 @@ type savedReplay struct {
 }
 
 // openReplay opens the replay that the path names.
-func (s *operatorServer) openReplay(r *request) (*savedReplay, error) {
+func (s *replayPages) openReplay(r *request) (*savedReplay, error) {
 	cached, err := s.replays.Get(r.PathValue("name"))
 	if err != nil {
 		return nil, err

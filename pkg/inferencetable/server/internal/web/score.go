@@ -112,7 +112,7 @@ func isThumb(score table.Score) bool {
 }
 
 // handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which thumbs.js shows.
-func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
+func (s *operatorPages) handleThumb(w http.ResponseWriter, r *request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {
 		http.Error(w, s.fragmentError(err), statusCode(err))
@@ -123,7 +123,7 @@ func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 }
 
 // saveThumb stores a rating, and reads it back, because redaction may have changed its note.
-func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
+func (s *operatorPages) saveThumb(r *request) (*thumbsView, error) {
 	if err := r.ParseForm(); err != nil {
 		return nil, table.Invalidf("cannot read the form: %w", err)
 	}

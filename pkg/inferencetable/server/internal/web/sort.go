@@ -19,12 +19,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
-// sortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
-const sortParameter = "_sort"
-
-// costSort orders by cost, which the UI computes because the table stores none. It lists only mostExpensiveRows rows.
-var costSort = table.Sort{By: "cost", IsDescending: true}
-
 const mostExpensiveRows = 100
 
 // sortHeader is the header of a column by which the list can be sorted.
@@ -65,18 +59,6 @@ func newSortHeaders(filter urlFilter) sortHeaders {
 	}
 }
 
-// parseListSort parses the value of sortParameter. It returns the zero value for the default order, newest first.
-func parseListSort(text string) (table.Sort, error) {
-	if text == costSort.String() {
-		return costSort, nil
-	}
-	sort, err := table.ParseSort(text)
-	if sort.By == table.TimeColumn.Name && sort.IsDescending {
-		return table.Sort{}, nil
-	}
-	return sort, err
-}
-
 // querySortedList returns a page of a sorted list, and the cursor of the next one, if there is one.
 func querySortedList(r *request, hits listHits) (page table.ConversationPage, next string, err error) {
 	sort := r.filter.sort
@@ -104,7 +86,7 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 }
 
 // searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
-func (s *Server) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
+func (s *queryPages) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		if s.prices == nil {
 			return

@@ -67,12 +67,7 @@ type TeamOptions struct {
 // authenticate the user, and pass their groups in the header X-Forwarded-Groups, each as
 // "Basic BASE64(GROUP:PASSWORD)". The password is ignored.
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
-	s := newServer(Options{
-		TeamBy: options.TeamBy, Prices: options.Prices, Drift: options.Drift, Refusal: options.Refusal,
-		Budget: options.Budget, Now: options.Now, Logger: options.Logger,
-	})
-	s.addLosses = func(view *listView, r *request) { view.LostBodies = s.lostBodies(r) }
-	s.authorize = func(r *http.Request) (viewer, error) {
+	authorize := func(r *http.Request) (viewer, error) {
 		groups, err := userGroups(r, options)
 		if err != nil {
 			return viewer{}, err
@@ -88,18 +83,28 @@ func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 		return user, nil
 	}
 
-	for _, path := range []string{"/replays", "/replay/", comparePath} {
-		s.handleRoute("GET "+path, route{hasOwnFields: true, handler: func(http.ResponseWriter, *request) error {
-			return fmt.Errorf("page %w: only the operator's web UI has replays", table.ErrNotFound)
-		}})
+	prefix := strings.TrimSuffix(options.ExternalURL.Path, "/")
+	s := newServer(siteOptions{
+		Authorize: authorize, PathPrefix: prefix,
+		Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
+	})
+
+	pages := &queryPages{Server: s, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
+	pages.addLosses = func(view *listView, r *request) { view.LostBodies = pages.lostBodies(r) }
+	pages.register()
+
+	denyReplays := func(http.ResponseWriter, *request) error {
+		return fmt.Errorf("page %w: only the operator's web UI has replays", table.ErrNotFound)
+	}
+	for _, path := range []string{replaysPath, "/replay/", comparePath} {
+		s.handleRoute("GET "+path, route{handler: denyReplays, ownField: outcomeField})
 	}
 
-	s.pathPrefix = strings.TrimSuffix(options.ExternalURL.Path, "/")
 	mux := http.NewServeMux()
-	mux.Handle(s.pathPrefix+"/", http.StripPrefix(s.pathPrefix, s))
-	if s.pathPrefix != "" {
+	mux.Handle(prefix+"/", http.StripPrefix(prefix, s))
+	if prefix != "" {
 		mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-			http.Error(w, "this UI is under "+s.pathPrefix+"/, and its proxy must pass that path on", http.StatusNotFound)
+			http.Error(w, "this UI is under "+prefix+"/, and its proxy must pass that path on", http.StatusNotFound)
 		})
 	}
 	return access.Guard{Hosts: options.Hosts, ExternalURL: options.ExternalURL}.Wrap(mux)

@@ -22,7 +22,6 @@ import (
 )
 
 const (
-	usagePath = "/usage"
 	// usageTimeout bounds all queries of a page together.
 	usageTimeout = time.Minute
 
@@ -74,7 +73,7 @@ func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(htt
 	}
 }
 
-func (s *Server) newUsageQuery(r *request, by string) usage.Query {
+func (s *queryPages) newUsageQuery(r *request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
 	return usage.Query{
 		Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices,
@@ -82,7 +81,7 @@ func (s *Server) newUsageQuery(r *request, by string) usage.Query {
 	}
 }
 
-func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	query := s.newUsageQuery(r, r.filter.options.Get(byParameter))
 	query.Step = table.Step(r.URL.Query().Get(stepParameter))
 	if query.Step != "" && query.Filter.Since.IsZero() {
@@ -117,7 +116,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w, report.Warnings()...); err != nil {
-		s.logger.Warn("failed to send a usage report", zap.Error(err))
+		s.Logger().Warn("failed to send a usage report", zap.Error(err))
 	}
 	return nil
 }
@@ -168,7 +167,7 @@ type usageRow struct {
 	Cells  []measureCell
 }
 
-func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleUsage(w http.ResponseWriter, r *request) error {
 	attributes, err := listRecentAttributes(r)
 	if err != nil {
 		return err
@@ -247,7 +246,7 @@ func newGroupings(filter urlFilter, by []string, teamField string, attributes []
 }
 
 // queryUsage runs the usage query, and fills view with its results.
-func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) error {
+func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) error {
 	if len(query.By) == 0 {
 		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
 	}
@@ -271,7 +270,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if warning := s.describeMissingKeys(r, query.Filter); warning != "" {
 		view.Warnings = append(view.Warnings, warning)
 	}
-	if report.LossWarning() != "" && s.isOperator {
+	if report.LossWarning() != "" && s.IsOperator() {
 		view.LossesURL = usageLossesURL(r.filter)
 	}
 	if len(report.Rows) == 0 {
@@ -331,7 +330,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 }
 
 // checkGrouping fails for a misspelled attribute. The page itself offers the team's, even if no request has it.
-func (s *Server) checkGrouping(r *request, report *usage.Report) error {
+func (s *queryPages) checkGrouping(r *request, report *usage.Report) error {
 	return report.CheckFields(r.Context(), r.querier, attributeField(s.teamBy))
 }
 
@@ -362,7 +361,7 @@ func usageLossesURL(filter urlFilter) string {
 
 // addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
 // series, because a row's index selects its color.
-func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
+func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
 	columns := s.usageColumns(report)
 	cells := func(totals usage.Totals) (row []measureCell) {
 		for _, column := range columns {

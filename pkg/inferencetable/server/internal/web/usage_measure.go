@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 // measureCell is a measure in a table. Base names the denominator of a share, unless that is obvious.
@@ -58,7 +59,7 @@ func groupSize(m usage.Measure, totals usage.Totals) float64 {
 	return value
 }
 
-func (s *Server) costMeasure(column ...usage.Totals) usage.Measure {
+func (s *queryPages) costMeasure(column ...usage.Totals) usage.Measure {
 	if s.prices == nil {
 		return usage.Cost("")
 	}
@@ -67,7 +68,7 @@ func (s *Server) costMeasure(column ...usage.Totals) usage.Measure {
 
 // usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because
 // users look for them.
-func (s *Server) usageMeasures(total usage.Totals) []usage.Measure {
+func (s *queryPages) usageMeasures(total usage.Totals) []usage.Measure {
 	measures := []usage.Measure{usage.Requests, usage.Tokens, s.costMeasure(), usage.FailureRate, usage.MedianLatency}
 	if len(total.FirstToken) > 0 {
 		measures = append(measures, usage.FirstToken)
@@ -79,7 +80,7 @@ func (s *Server) usageMeasures(total usage.Totals) []usage.Measure {
 }
 
 // usageColumns returns the columns of the table. It omits those that are unknown in all rows.
-func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
+func (s *queryPages) usageColumns(report *usage.Report) []usage.Measure {
 	total := report.Total
 	columns := []usage.Measure{
 		usage.Requests, usage.FailureRate, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
@@ -108,7 +109,7 @@ func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
 }
 
 // chooseMeasure returns the named measure. The default is cost if known, else tokens, else requests.
-func (s *Server) chooseMeasure(measures []usage.Measure, name string, total usage.Totals) usage.Measure {
+func (s *queryPages) chooseMeasure(measures []usage.Measure, name string, total usage.Totals) usage.Measure {
 	if i := slices.IndexFunc(measures, func(m usage.Measure) bool { return m.Name == name }); i >= 0 {
 		return measures[i]
 	}
@@ -118,4 +119,8 @@ func (s *Server) chooseMeasure(measures []usage.Measure, name string, total usag
 		}
 	}
 	return usage.Requests
+}
+
+func (s *queryPages) formatCost(amount float64) string {
+	return format.Money(amount, s.prices.Currency)
 }

@@ -52,7 +52,7 @@ func splitTools(sets []table.Group) []table.Group {
 }
 
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
-func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
 	filter := r.filter.bounded(r.now).With(field, "")
 	groupBy := field
@@ -93,6 +93,6 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 }
 
 // renderMenuError says in a menu what is wrong with the text of the search box.
-func (s *Server) renderMenuError(w http.ResponseWriter, _ *request, err error) {
+func (s *queryPages) renderMenuError(w http.ResponseWriter, _ *request, err error) {
 	s.render(w, http.StatusBadRequest, "values.html", valuesView{Error: err.Error()})
 }

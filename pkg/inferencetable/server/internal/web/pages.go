@@ -1,0 +1,70 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package web is the web UI of the inference table. It serves only HTML and what HTML refers to: programs use package
+// api.
+//
+// Each resource has one file. A handler parses the request, calls the table, and renders a typed view with the template
+// of the same name. If it returns an error instead, [statusCode] chooses the status.
+//
+// There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
+// from [NewForTeams], is read-only. Only [operatorServer] holds the store, so the handlers of [Server] reach the table
+// through the Querier in their request, which is scoped for a team.
+//
+// Everything in an exchange is untrusted. Templates escape it, nothing in it is loaded or linked, and budgets bound how
+// much of it a page shows.
+package web
+
+import (
+	"html/template"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+)
+
+// queryPages serves the pages of both UIs that have no package of their own: the models, the request list, an exchange, a
+// conversation and the usage report. It has no store, so it reads the table only through the Querier of each request.
+type queryPages struct {
+	*Server
+	teamBy string
+	prices *usage.Prices
+	// drift returns the latest drift checks of all teams, so filter its result before showing it. It can be nil.
+	drift func() []monitor.Check
+	// addLosses adds links about lost data to the request list. The operator and teams see different ones.
+	addLosses func(*listView, *request)
+}
+
+// register adds the routes that both UIs have.
+func (s *queryPages) register() {
+	s.addTemplates(assets, template.FuncMap{
+		"cost":        s.formatCost,
+		"thumb":       thumbDirection,
+		"fieldLabel":  fieldLabel,
+		"requestsURL": requestsURL,
+		"omission":    describeOmission,
+	})
+
+	s.handleRoute("GET "+modelsPath, route{handler: s.handleModels, renderInvalid: s.renderModelsError})
+	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
+	s.handle("GET /total", s.handleTotal)
+	s.handle("GET /download/{format}", s.handleListDownload)
+	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
+	s.handle("GET /charts", s.handleCharts)
+
+	s.handle("GET /exchange/{key}", s.handleExchange)
+	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
+	s.handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
+	s.handle("GET /conversation/{id}", s.handleConversation)
+	s.handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
+	s.handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
+
+	s.handleRoute("GET "+usagePath,
+		route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
+	s.handleRoute("GET "+usagePath+"/values/{field}",
+		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
+	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
+
+	registerDrift(s.Server, s.teamBy)
+}

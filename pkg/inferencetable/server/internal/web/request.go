@@ -1,0 +1,91 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// viewer is the user of a page.
+type viewer struct {
+	// querier reads only the exchanges that the user may see.
+	querier table.Querier
+	// account is charged for the memory of the user's pages.
+	account string
+	// groups are the user's groups, and teams the teams that those grant. The operator has neither.
+	groups, teams []string
+}
+
+// request is an authorized HTTP request.
+type request struct {
+	*http.Request
+	viewer
+	// filter is the page's time range and conditions. A page that ignores them still passes them on in its links.
+	filter urlFilter
+	// now is the current time in the user's time zone.
+	now time.Time
+}
+
+// timeZoneCookie stores the IANA name of the browser's time zone. app.js sets it.
+const timeZoneCookie = "sidenote-time-zone"
+
+// userTimeZone is UTC unless the browser has named another.
+func userTimeZone(r *http.Request) *time.Location {
+	cookie, err := r.Cookie(timeZoneCookie)
+	if err != nil {
+		return time.UTC
+	}
+	zone, err := time.LoadLocation(cookie.Value)
+	if err != nil || zone == time.Local {
+		return time.UTC
+	}
+	return zone
+}
+
+// keyParameter returns the exchange key in a URL parameter, or nil if there is none.
+func (r *request) keyParameter(name string) (*table.Key, error) {
+	text := r.URL.Query().Get(name)
+	if text == "" {
+		return nil, nil
+	}
+	key, err := table.ParseKey(text)
+	if err != nil {
+		return nil, fmt.Errorf("parameter %s: %w", name, err)
+	}
+	return &key, nil
+}
+
+// exchange reads the exchange whose key is in the path.
+func (r *request) exchange() (*table.Exchange, error) {
+	return r.selectExchange(table.Query{})
+}
+
+// selectExchange reads the exchange whose key is in the URL path, using the projection and other options of query.
+func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
+	key, err := table.ParseKey(r.PathValue("key"))
+	if err != nil {
+		return nil, fmt.Errorf("request %w", table.ErrNotFound)
+	}
+	query.Filter = key.Filter()
+	return table.First(r.Context(), r.querier, query)
+}
+
+// withHistory returns the exchange as replay would send it, with any server-side history inlined.
+func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
+	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
+}
+
+// selectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
+func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
+}
