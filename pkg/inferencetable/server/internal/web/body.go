@@ -44,7 +44,7 @@ func requestBody(x *table.Exchange) body {
 	return body{
 		Name:        "request",
 		Title:       "Request",
-		URL:         exchangePath(x.Key()) + "/request",
+		URL:         ExchangePath(x.Key()) + "/request",
 		ContentType: x.RequestType,
 		Size:        x.RequestBytes,
 		Omitted:     x.RequestOmitted,
@@ -59,7 +59,7 @@ func responseBody(x *table.Exchange) body {
 	return body{
 		Name:        "response",
 		Title:       "Response",
-		URL:         exchangePath(x.Key()) + "/response",
+		URL:         ExchangePath(x.Key()) + "/response",
 		ContentType: x.ResponseType,
 		Size:        x.ResponseBytes,
 		Omitted:     x.ResponseOmitted,
@@ -76,8 +76,8 @@ func (b body) IsBinary() bool {
 }
 
 // loadBody loads the request or response body that the URL path selects.
-func loadBody(r *request) (body, error) {
-	x, err := r.exchange()
+func loadBody(r *Request) (body, error) {
+	x, err := r.Exchange()
 	if err != nil {
 		return body{}, err
 	}
@@ -92,18 +92,18 @@ func loadBody(r *request) (body, error) {
 }
 
 // handleBodyDownload serves a body as an attachment, so that the browser never interprets it.
-func handleBodyDownload(w http.ResponseWriter, r *request) error {
+func handleBodyDownload(w http.ResponseWriter, r *Request) error {
 	b, err := loadBody(r)
 	if err != nil {
 		return err
 	}
-	setAttachment(w, "application/octet-stream", bodyFileName(b.Name, b.text, b.binary))
+	SetAttachment(w, "application/octet-stream", BodyFileName(b.Name, b.text, b.binary))
 	_, _ = io.WriteString(w, b.text)
 	_, _ = w.Write(b.binary)
 	return nil
 }
 
-func handleBodyImage(w http.ResponseWriter, r *request) error {
+func handleBodyImage(w http.ResponseWriter, r *Request) error {
 	b, err := loadBody(r)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ type bodyView struct {
 	IsTruncated bool
 	// Marked is Text with the words of a search marked, or empty.
 	Marked template.HTML
-	Images []link
+	Images []Link
 	// OmittedImages counts the images beyond maxImages, which are not shown.
 	OmittedImages int
 }
@@ -150,7 +150,7 @@ func newBodyView(b body, isFormatted bool) bodyView {
 			view.OmittedImages++
 			continue
 		}
-		view.Images = append(view.Images, link{
+		view.Images = append(view.Images, Link{
 			Label: fmt.Sprintf("Image %d of the %s", index+1, b.Name),
 			URL:   fmt.Sprintf("%s/%d", b.URL, index),
 		})
@@ -183,7 +183,7 @@ func (b body) images() iter.Seq[embeddedImage] {
 	const sniffedChars = 100
 
 	return func(yield func(embeddedImage) bool) {
-		if contentType := detectImageType(b.binary); contentType != "" {
+		if contentType := DetectImageType(b.binary); contentType != "" {
 			yield(embeddedImage{contentType: contentType, data: b.binary})
 			return
 		}
@@ -191,7 +191,7 @@ func (b body) images() iter.Seq[embeddedImage] {
 			if strings.HasPrefix(encoded, "data:") {
 				_, encoded, _ = strings.Cut(encoded, ",")
 			}
-			contentType := detectImageType(decodeBase64(encoded[:min(len(encoded), sniffedChars)]))
+			contentType := DetectImageType(decodeBase64(encoded[:min(len(encoded), sniffedChars)]))
 			if contentType != "" && !yield(embeddedImage{contentType: contentType, encoded: encoded}) {
 				return
 			}

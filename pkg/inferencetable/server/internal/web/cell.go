@@ -14,50 +14,50 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// maxCellBytes bounds the text of a cell.
-const maxCellBytes = 200
+// MaxCellBytes bounds the text of a cell.
+const MaxCellBytes = 200
 
 // The URL parameters that select a cell of the table on an exchange's page. Each index counts from 0, and the table
 // shows the page of rows, features and outputs that has them.
 const (
-	rowIndexParameter     = "_row"
-	featureIndexParameter = "_feature_index"
-	outputIndexParameter  = "_output_index"
-	// markParameter is the name of the column parameter whose cell is marked.
-	markParameter = "_mark"
+	RowIndexParameter     = "_row"
+	FeatureIndexParameter = "_feature_index"
+	OutputIndexParameter  = "_output_index"
+	// MarkParameter is the name of the column parameter whose cell is marked.
+	MarkParameter = "_mark"
 )
 
-// cellURL leads to a cell of an exchange. If column is negative, it leads to the row.
-func cellURL(filter urlFilter, key table.Key, row, column int, isOutput bool) string {
-	columnIndex := featureIndexParameter
+// CellURL leads to a cell of an exchange. If column is negative, it leads to the row.
+func CellURL(filter Filter, key table.Key, row, column int, isOutput bool) string {
+	columnIndex := FeatureIndexParameter
 	if isOutput {
-		columnIndex = outputIndexParameter
+		columnIndex = OutputIndexParameter
 	}
-	return filter.url(exchangePath(key),
-		rowIndexParameter, strconv.Itoa(row), columnIndex, strconv.Itoa(column), markParameter, columnIndex) + "#cell"
+	return filter.URL(ExchangePath(key),
+		RowIndexParameter, strconv.Itoa(row), columnIndex, strconv.Itoa(column), MarkParameter, columnIndex) + "#cell"
 }
 
-// cellView is a feature or an output of a predictive model.
-type cellView struct {
+// CellView is a feature or an output of a predictive model.
+type CellView struct {
 	Text                string
 	IsMissing, IsMarked bool
 }
 
-// newCellView formats a cell. The numbers of an output are rounded as in the request list.
-func newCellView(cell rows.Cell, isOutput bool) cellView {
+// NewCellView formats a cell. The numbers of an output are rounded as in the request list.
+func NewCellView(cell rows.Cell, isOutput bool) CellView {
 	switch {
 	case cell.Kind != rows.CellNumber:
-		text := formatCategory(strutil.Truncate(cell.Category, maxCellBytes))
-		return cellView{Text: text, IsMissing: cell.Kind == rows.CellMissing}
+		text := FormatCategory(strutil.Truncate(cell.Category, MaxCellBytes))
+		return CellView{Text: text, IsMissing: cell.Kind == rows.CellMissing}
 	case isOutput:
-		return cellView{Text: rows.RoundPrediction(cell.Number)}
+		return CellView{Text: rows.RoundPrediction(cell.Number)}
 	default:
-		return cellView{Text: cell.String()}
+		return CellView{Text: cell.String()}
 	}
 }
 
-// formatCategory quotes a string that would look like a number.
-func formatCategory(category string) string {
+// FormatCategory quotes a string that would look like a number.
+func FormatCategory(category string) string {
 	if _, err := strconv.ParseFloat(strings.TrimSpace(category), 64); err == nil {
 		return strconv.Quote(category)
 	}

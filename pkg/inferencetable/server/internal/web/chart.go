@@ -89,7 +89,7 @@ func newGroupSeries(rank int, values []string) chartSeries {
 func formatGroup(values []string) string {
 	var names []string
 	for _, value := range values {
-		names = append(names, strutil.Truncate(usage.ValueLabel(value), maxNameBytes))
+		names = append(names, strutil.Truncate(usage.ValueLabel(value), MaxNameBytes))
 	}
 	return strings.Join(names, ", ")
 }
@@ -145,24 +145,24 @@ const (
 )
 
 // newTimeAxis divides the filter's time range into steps. Until must be set. Since defaults to the first request.
-func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxis, error) {
+func newTimeAxis(ctx context.Context, r *Request, filter table.Filter) (*timeAxis, error) {
 	axis := &timeAxis{Since: filter.Since.UTC(), Until: filter.Until.UTC()}
-	axis.ZoomURL = "?" + r.filter.query(table.SinceParameter, "", table.UntilParameter, "").Encode()
+	axis.ZoomURL = "?" + r.Filter.Query(table.SinceParameter, "", table.UntilParameter, "").Encode()
 	if filter.Since.IsZero() {
-		first, err := usage.FindFirstRequest(ctx, r.querier, filter)
+		first, err := usage.FindFirstRequest(ctx, r.Querier, filter)
 		if err != nil {
 			return nil, err
 		}
 		axis.Since = cmp.Or(first, axis.Until).UTC()
 	}
 	// Limit the end to a year from now, to bound the number of steps.
-	if axis.Until.After(r.now.AddDate(1, 0, 0)) {
-		axis.Until = r.now.AddDate(1, 0, 0).UTC()
+	if axis.Until.After(r.Now.AddDate(1, 0, 0)) {
+		axis.Until = r.Now.AddDate(1, 0, 0).UTC()
 	}
 
 	length := axis.Until.Sub(axis.Since)
 	axis.step, axis.StepName = table.Month, "1 month"
-	if length <= maxDaySteps*day {
+	if length <= maxDaySteps*Day {
 		axis.step, axis.StepName = table.Day, "1 day"
 	}
 	if length <= maxHourSteps*time.Hour {
@@ -174,7 +174,7 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 		}
 	}
 
-	bounds, err := axis.divide(usage.Query{TimeZone: r.now.Location().String()}).Steps()
+	bounds, err := axis.divide(usage.Query{TimeZone: r.Now.Location().String()}).Steps()
 	for _, bound := range bounds {
 		axis.Bounds = append(axis.Bounds, bound.Time().UTC())
 	}
@@ -184,7 +184,7 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 // inDays returns an axis whose days sum up the hours of a. It returns nil if a has other steps or at most two days, or
 // if the days of the time zone do not begin with one of its hours.
 func (a *timeAxis) inDays(zone *time.Location) (*timeAxis, error) {
-	if a.step != table.Step(time.Hour.String()) || a.Until.Sub(a.Since) <= 2*day {
+	if a.step != table.Step(time.Hour.String()) || a.Until.Sub(a.Since) <= 2*Day {
 		return nil, nil
 	}
 	days := &timeAxis{Since: a.Since, Until: a.Until, step: table.Day}
@@ -239,7 +239,7 @@ type chartTableRow struct {
 	Cells []string
 }
 
-func newChartTable(filter urlFilter, charts ...chart) chartTable {
+func newChartTable(filter Filter, charts ...chart) chartTable {
 	var view chartTable
 	var columns []chartSeries
 	for _, c := range charts {
@@ -253,11 +253,11 @@ func newChartTable(filter urlFilter, charts ...chart) chartTable {
 	}
 
 	axis := charts[0].Axis
-	filter.options = nil
+	filter.Options = nil
 	for i := range len(axis.Bounds) - 1 {
 		row := chartTableRow{Start: slices.MaxFunc([]time.Time{axis.Bounds[i], axis.Since}, time.Time.Compare)}
 		end := slices.MinFunc([]time.Time{axis.Bounds[i+1], axis.Until}, time.Time.Compare)
-		row.URL = filter.url("/", table.SinceParameter, formatInstant(row.Start), table.UntilParameter, formatInstant(end))
+		row.URL = filter.URL("/", table.SinceParameter, FormatInstant(row.Start), table.UntilParameter, FormatInstant(end))
 		for _, series := range columns {
 			row.Cells = append(row.Cells, series.Texts[i])
 		}

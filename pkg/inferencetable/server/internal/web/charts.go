@@ -45,44 +45,44 @@ type chartsView struct {
 	UsesTrino     bool
 	CompleteUntil time.Time
 
-	Unreadable unreadableView
+	Unreadable UnreadableView
 	Error      string
 }
 
-func (s *queryPages) handleCharts(w http.ResponseWriter, r *request) error {
-	filter := r.filter.bounded(r.now)
-	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
+func (s *queryPages) handleCharts(w http.ResponseWriter, r *Request) error {
+	filter := r.Filter.Bounded(r.Now)
+	ctx, cancel, err := r.ChooseEngine(&filter, aggregationTimeout)
 	defer cancel()
 	view := chartsView{UsesTrino: filter.Engine == table.EngineTrino}
 	if err == nil {
 		err = view.query(ctx, r, filter)
 	}
 	if err != nil {
-		view.Error = s.fragmentError(err)
+		view.Error = s.FragmentError(err)
 	}
-	s.render(w, http.StatusOK, "charts.html", view)
+	s.Render(w, http.StatusOK, "charts.html", view)
 	return nil
 }
 
-func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter) error {
+func (v *chartsView) query(ctx context.Context, r *Request, filter table.Filter) error {
 	axis, err := newTimeAxis(ctx, r, filter)
 	if err != nil || len(axis.Bounds) == 0 {
 		return err
 	}
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
-	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String()}
-	report, err := axis.report(ctx, r.querier, query)
+	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.Now.Location().String()}
+	report, err := axis.report(ctx, r.Querier, query)
 	if errors.Is(err, table.ErrInvalid) {
 		// The field has too many values to group by. Retry without it, so that the totals are still shown.
 		query.By = nil
-		report, err = axis.report(ctx, r.querier, query)
+		report, err = axis.report(ctx, r.Querier, query)
 	}
 	if err != nil {
 		return err
 	}
 
 	total, steps := report.Total, axis.totals(report)
-	v.Unreadable, v.CompleteUntil = newUnreadableView(report.Unreadable), report.CompleteUntil
+	v.Unreadable, v.CompleteUntil = NewUnreadableView(report.Unreadable), report.CompleteUntil
 	v.IsEstimate, v.MixesHops, v.TotalCaveats = total.IsEstimate(), report.MixesHops(), report.TotalCaveats()
 	if total.Requests == 0 {
 		return nil
@@ -90,7 +90,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 
 	if v.MixesHops {
 		v.Charts = newHopCharts(axis, report)
-		v.Table = newChartTable(r.filter, v.Charts...)
+		v.Table = newChartTable(r.Filter, v.Charts...)
 		return nil
 	}
 
@@ -101,7 +101,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 	if _, isKnown := usage.Tokens.Value(total); isKnown || total.WithoutTokens > 0 {
 		v.Charts = append(v.Charts, newTokenChart(axis, report, steps))
 	}
-	v.Table = newChartTable(r.filter, v.Charts...)
+	v.Table = newChartTable(r.Filter, v.Charts...)
 	return nil
 }
 

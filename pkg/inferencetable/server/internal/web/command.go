@@ -17,29 +17,29 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// filterCommand returns a command with the flags that select the exchanges of the request's filter. It omits the access
+// FilterCommand returns a command with the flags that select the exchanges of the request's filter. It omits the access
 // token, which the command finds by itself on the server's machine.
-func filterCommand(r *request, name string) string {
-	words := append([]string{"sidenote", name}, fromFlag(r)...)
+func FilterCommand(r *Request, name string) string {
+	words := append([]string{"sidenote", name}, FromFlag(r)...)
 	written := map[string]string{
-		table.SinceParameter: cmp.Or(r.filter.period.since, defaultSince),
-		table.UntilParameter: r.filter.period.until,
+		table.SinceParameter: cmp.Or(r.Filter.Period.since, defaultSince),
+		table.UntilParameter: r.Filter.Period.until,
 	}
-	parameters := r.filter.Values()
+	parameters := r.Filter.Values()
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
 			if isRangeParameter(name) {
 				words = append(words, "--"+name, strutil.ShellWord(written[name]))
 			} else {
-				words = append(words, whereFlag(name, value)...)
+				words = append(words, WhereFlag(name, value)...)
 			}
 		}
 	}
 	return strings.Join(words, " ")
 }
 
-// fromFlag returns the arguments that point a command at this server, or nil for the default address.
-func fromFlag(r *request) []string {
+// FromFlag returns the arguments that point a command at this server, or nil for the default address.
+func FromFlag(r *Request) []string {
 	if r.Host == fmt.Sprint("localhost:", access.DefaultPort) || r.Host == fmt.Sprint("127.0.0.1:", access.DefaultPort) {
 		return nil
 	}
@@ -50,8 +50,8 @@ func fromFlag(r *request) []string {
 	return []string{"--from", strutil.ShellWord(scheme + r.Host)}
 }
 
-// whereFlag converts a filter's URL parameter to the arguments --where CONDITION.
-func whereFlag(name, value string) []string {
+// WhereFlag converts a filter's URL parameter to the arguments --where CONDITION.
+func WhereFlag(name, value string) []string {
 	if table.IsComparisonParameter(name) {
 		return []string{"--where", strutil.ShellWord(table.ParameterComparison(name, value).String())}
 	}

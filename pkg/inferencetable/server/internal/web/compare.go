@@ -25,7 +25,7 @@ const (
 )
 
 type compareFormView struct {
-	Back link
+	Back Link
 	// Selected is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
 	Selected int
 	HasMore  bool
@@ -40,29 +40,29 @@ type compareFormView struct {
 	// Target is nil if no selected exchange can be replayed.
 	Target *targetForm
 	// Models are links that each select one recorded model. The list is empty unless several models occur.
-	Models []link
+	Models []Link
 	// Command is the equivalent "sidenote replay" command, and Arguments are its flags for the target model.
 	Command, Arguments string
 }
 
-func (s *comparePages) handleCompareForm(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleCompareForm(w http.ResponseWriter, r *Request) error {
 	return s.renderCompareForm(w, r, nil)
 }
 
 // renderCompareForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
-func (s *comparePages) renderCompareForm(w http.ResponseWriter, r *request, submitErr error) error {
-	r.filter.page = comparePath
+func (s *comparePages) renderCompareForm(w http.ResponseWriter, r *Request, submitErr error) error {
+	r.Filter.Page = ComparePath
 	latest, err := selectLatest(r)
 	if err != nil {
 		return err
 	}
 	isUnsampled := table.Conjunction{{Field: "request_omitted", Operator: table.Equal, Value: table.OmittedSampling}}
-	unsampled, err := table.Count(r.Context(), r.querier, r.filter.Matching(isUnsampled))
+	unsampled, err := table.Count(r.Context(), r.Querier, r.Filter.Matching(isUnsampled))
 	if err != nil {
 		return err
 	}
-	if r.filter.SkipsKept() {
-		kept, err := table.Count(r.Context(), r.querier, r.filter.With(table.KeptColumn.Name, "true"))
+	if r.Filter.SkipsKept() {
+		kept, err := table.Count(r.Context(), r.Querier, r.Filter.With(table.KeptColumn.Name, "true"))
 		if err != nil {
 			return err
 		}
@@ -70,26 +70,26 @@ func (s *comparePages) renderCompareForm(w http.ResponseWriter, r *request, subm
 	}
 	view := compareFormView{
 		Unsampled: unsampled.Exchanges,
-		Back:      link{Label: "All requests", URL: r.filter.url("/")},
+		Back:      Link{Label: "All requests", URL: r.Filter.URL("/")},
 		Selected:  latest.count,
 		Keys:      latest.keys,
 		Skipped:   make(map[string]int),
 		HasMore:   latest.hasMore,
-		Command:   filterCommand(r, "replay"),
+		Command:   FilterCommand(r, "replay"),
 		Arguments: "--to http://new-model",
 	}
-	if id := r.filter.Only(table.ConversationIDColumn.Name); id != "" && latest.count > 0 {
-		view.Back = link{Label: "Conversation", URL: conversationURL(urlFilter{}, id, latest.filter.Since)}
+	if id := r.Filter.Only(table.ConversationIDColumn.Name); id != "" && latest.count > 0 {
+		view.Back = Link{Label: "Conversation", URL: ConversationURL(Filter{}, id, latest.filter.Since)}
 	}
 	if len(latest.models) > 1 {
 		for _, model := range slices.Sorted(maps.Keys(latest.models)) {
-			formURL := r.filter.url(comparePath, "model", model)
-			view.Models = append(view.Models, link{Label: model, URL: formURL})
+			formURL := r.Filter.URL(ComparePath, "model", model)
+			view.Models = append(view.Models, Link{Label: model, URL: formURL})
 		}
 	}
 
 	// The form only counts these requests.
-	for x, err := range latest.read(readlog.Skip(r.Context()), r.querier, false) {
+	for x, err := range latest.read(readlog.Skip(r.Context()), r.Querier, false) {
 		if err != nil {
 			return err
 		}
@@ -126,9 +126,9 @@ func (s *comparePages) renderCompareForm(w http.ResponseWriter, r *request, subm
 			return submitErr
 		}
 		view.Target.keepSubmitted(r, s.newReplayProblem(r, submitErr))
-		status = statusCode(submitErr)
+		status = StatusCode(submitErr)
 	}
-	s.renderPage(w, r, status, "Compare models", "compare_form.html", view)
+	s.RenderPage(w, r, status, "Compare models", "compare_form.html", view)
 	return nil
 }
 
@@ -147,14 +147,14 @@ type latestExchanges struct {
 	hasKnownPath bool
 }
 
-func selectLatest(r *request) (latestExchanges, error) {
+func selectLatest(r *Request) (latestExchanges, error) {
 	latest := latestExchanges{
-		filter:       r.filter.Without("derived_from", table.AnyValue).WithoutUnsampled(),
+		filter:       r.Filter.Without("derived_from", table.AnyValue).WithoutUnsampled(),
 		keys:         make(map[table.Key]bool),
 		models:       make(map[string]bool),
 		unknownPaths: make(map[string]bool),
 	}
-	if r.filter.SkipsKept() {
+	if r.Filter.SkipsKept() {
 		latest.filter = latest.filter.WithoutKept()
 	}
 	// A relative range has moved on while the form was open, so extend it to the requests that the form has counted.
@@ -164,7 +164,7 @@ func selectLatest(r *request) (latestExchanges, error) {
 		}
 	}
 	query := table.Query{Filter: latest.filter, SkipPending: true, Projection: table.ShortColumns}
-	for x, err := range selectListed(r.Context(), r.querier, query) {
+	for x, err := range SelectListed(r.Context(), r.Querier, query) {
 		if err != nil {
 			return latestExchanges{}, err
 		}
@@ -206,7 +206,7 @@ func (l latestExchanges) read(
 			return
 		}
 		resolver := history.NewResolver(ctx, querier)
-		for x, err := range selectListed(ctx, querier, query) {
+		for x, err := range SelectListed(ctx, querier, query) {
 			if err == nil && !l.keys[x.Key()] {
 				continue
 			}
@@ -221,7 +221,7 @@ func (l latestExchanges) read(
 }
 
 // handleCompare replays the latest exchanges of a filter.
-func (s *comparePages) handleCompare(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleCompare(w http.ResponseWriter, r *Request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
 		return s.renderCompareForm(w, r, err)
@@ -230,13 +230,13 @@ func (s *comparePages) handleCompare(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	job := &replayJob{target: target, selection: &replaySelection{
-		Filter: r.filter.searchBox(), Since: latest.filter.Since, Until: latest.filter.Until,
+	job := &replayJob{target: target, selection: &Selection{
+		Filter: r.Filter.SearchBox(), Since: latest.filter.Since, Until: latest.filter.Until,
 		Requests: latest.count, HasMore: latest.hasMore,
 	}}
-	recorded := latest.read(r.Context(), r.querier, true)
+	recorded := latest.read(r.Context(), r.Querier, true)
 	job.exchanges = replayableExchanges(recorded, r.PostForm[allowedPathField], &job.report)
-	s.streamReplay(w, r, job, latest.count, replayPath)
+	s.streamReplay(w, r, job, latest.count, ReplayPath)
 	return nil
 }
 

@@ -37,8 +37,8 @@ type comparePages struct {
 // registerCompare adds the pages to the operator's server, which must also have the pages that show replays.
 func registerCompare(server *Server, options compareOptions) {
 	s := &comparePages{Server: server, store: options.Models, replays: options.Replays, allowLoopback: options.AllowLoopback}
-	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
-	s.handleRoute("POST /exchange/{key}/resend", route{handler: s.handleResend, account: replayAccount})
-	s.handle("GET "+comparePath, s.handleCompareForm)
-	s.handleRoute("POST "+comparePath, route{handler: s.handleCompare, account: replayAccount})
+	s.Handle("GET /exchange/{key}/resend", s.handleResendForm)
+	s.HandleRoute("POST /exchange/{key}/resend", Route{Handler: s.handleResend, Account: replayAccount})
+	s.Handle("GET "+ComparePath, s.handleCompareForm)
+	s.HandleRoute("POST "+ComparePath, Route{Handler: s.handleCompare, Account: replayAccount})
 }

@@ -201,14 +201,14 @@ func pairCalls(before, after []*toolCall) []callPair {
 
 func compareCalls(pair callPair, d *markup.Differ) (before, after comparedCall) {
 	a, b := cmp.Or(pair.before, &toolCall{}), cmp.Or(pair.after, &toolCall{})
-	nameA, nameB := strutil.Truncate(a.name, maxNameBytes), strutil.Truncate(b.name, maxNameBytes)
+	nameA, nameB := strutil.Truncate(a.name, MaxNameBytes), strutil.Truncate(b.name, MaxNameBytes)
 	before.Name, after.Name = markup.SplitSpans(d.Compare(nameA, nameB))
 
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a.arguments)), maps.Keys(b.arguments))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		valueBefore, valueAfter := markup.SplitSpans(d.Compare(a.arguments[name], b.arguments[name]))
-		label := d.Take(name, maxNameBytes)
+		label := d.Take(name, MaxNameBytes)
 		if valueBefore != nil {
 			before.Arguments = append(before.Arguments, comparedArgument{Name: label, Value: valueBefore})
 		}

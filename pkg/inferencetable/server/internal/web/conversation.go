@@ -45,7 +45,7 @@ type conversationReader struct {
 	querier table.Querier
 	id      string
 	totals  table.Conversation
-	// day is the date in the URL (see dayParameter), and period describes the days around it that were searched for
+	// day is the date in the URL (see DayParameter), and period describes the days around it that were searched for
 	// turns. Both are empty if the whole table was searched.
 	day, period string
 	// unreadable accumulates the files that any query had to skip.
@@ -75,16 +75,16 @@ func openConversationAround(
 }
 
 // conversation opens the conversation whose ID is in the path.
-func (r *request) conversation() (*conversationReader, error) {
-	text := r.URL.Query().Get(dayParameter)
+func (r *Request) conversation() (*conversationReader, error) {
+	text := r.URL.Query().Get(DayParameter)
 	if text == "" {
-		return openConversation(r.Context(), r.querier, r.PathValue("id"), table.Filter{})
+		return openConversation(r.Context(), r.Querier, r.PathValue("id"), table.Filter{})
 	}
 	day, err := time.Parse(time.DateOnly, text)
 	if err != nil {
-		return nil, table.Invalidf("invalid %s %.100q: must be a date such as 2026-12-21", dayParameter, text)
+		return nil, table.Invalidf("invalid %s %.100q: must be a date such as 2026-12-21", DayParameter, text)
 	}
-	return openConversationAround(r.Context(), r.querier, r.PathValue("id"), day)
+	return openConversationAround(r.Context(), r.Querier, r.PathValue("id"), day)
 }
 
 // openConversation looks up a conversation within the filter's time range. The filter must set only that range.
@@ -105,13 +105,13 @@ func openConversation(
 	return &conversationReader{querier: querier, id: id, totals: totals, unreadable: summary.Unreadable}, nil
 }
 
-// pageURL links to one page of the conversation. If there are several pages, even the URL of page 1 includes the page
+// PageURL links to one page of the conversation. If there are several pages, even the URL of page 1 includes the page
 // number, because a URL without one opens the page with the first search match.
-func (c *conversationReader) pageURL(filter urlFilter, page int) string {
+func (c *conversationReader) pageURL(filter Filter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
-		return filter.url(conversationPath(c.id), dayParameter, c.day)
+		return filter.URL(ConversationPath(c.id), DayParameter, c.day)
 	}
-	return filter.url(conversationPath(c.id), dayParameter, c.day, turnPageParameter, strconv.Itoa(page))
+	return filter.URL(ConversationPath(c.id), DayParameter, c.day, turnPageParameter, strconv.Itoa(page))
 }
 
 // query returns a query for the conversation's exchanges, oldest first. It covers only the time range of c.totals,
@@ -256,7 +256,7 @@ func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) 
 type conversationView struct {
 	Heading string
 	// Caller links to the conversation that started this sub-agent. It is nil if there is none in the table.
-	Caller *link
+	Caller *Link
 	// Totals, Outline and Tokens cover all pages.
 	Totals  table.Conversation
 	Outline outline
@@ -274,55 +274,55 @@ type conversationView struct {
 	Timeline  []timelineSpan
 	// FailedCalls counts the failed tool calls of this page, and FailedTurns links to each turn that has some.
 	FailedCalls int
-	FailedTurns []link
+	FailedTurns []Link
 	// Related lists the other requests that share a trace with one of Turns, and began before the first of them.
 	Related      []relatedView
 	RelatedNotes []string
 	// MissesMatch is true if the page was opened from a search, and shows none of its words.
 	MissesMatch bool
-	Unreadable  unreadableView
+	Unreadable  UnreadableView
 
 	ListURL, ExchangesURL, CompareURL, HTMLURL, JSONURL string
 	// PreviousURL is empty on the first page, and NextURL on the last.
 	PreviousURL, NextURL string
 }
 
-func (s *queryPages) handleConversation(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversation(w http.ResponseWriter, r *Request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err
 	}
-	marker := markup.NewMarker(r.filter.Filter)
+	marker := markup.NewMarker(r.Filter.Filter)
 	page, err := c.choosePage(r, marker != nil)
 	if err != nil {
 		return err
 	}
 
-	formatter := newTurnFormatter(r.filter, pageLimits, marker)
+	formatter := newTurnFormatter(r.Filter, pageLimits, marker)
 	formatter.hasThumbs = s.IsOperator()
 	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1, s.prices)
 	if err != nil {
 		return err
 	}
 	view.MissesMatch = marker != nil && !marker.HasMarked()
-	view.Period, view.AllDaysURL = c.period, r.filter.url(conversationPath(c.id))
-	view.ListURL = r.filter.pageURL("/")
-	view.ExchangesURL = urlFilter{}.url("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, allTime)
-	view.CompareURL = compareConversationURL(c.id)
-	view.HTMLURL = conversationPath(c.id) + "/download.html"
-	view.JSONURL = conversationPath(c.id) + "/download.json"
+	view.Period, view.AllDaysURL = c.period, r.Filter.URL(ConversationPath(c.id))
+	view.ListURL = r.Filter.PageURL("/")
+	view.ExchangesURL = Filter{}.URL("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, AllTime)
+	view.CompareURL = CompareConversationURL(c.id)
+	view.HTMLURL = ConversationPath(c.id) + "/download.html"
+	view.JSONURL = ConversationPath(c.id) + "/download.json"
 	if page > 1 {
-		view.PreviousURL = c.pageURL(r.filter, page-1)
+		view.PreviousURL = c.pageURL(r.Filter, page-1)
 	}
 	if page < turnPage(c.totals.Turns) {
-		view.NextURL = c.pageURL(r.filter, page+1)
+		view.NextURL = c.pageURL(r.Filter, page+1)
 	}
-	s.renderPage(w, r, http.StatusOK, view.Heading, "conversation.html", view)
+	s.RenderPage(w, r, http.StatusOK, view.Heading, "conversation.html", view)
 	return nil
 }
 
 // choosePage returns the page that the URL names, or else the one with the first match of a search.
-func (c *conversationReader) choosePage(r *request, isSearch bool) (int, error) {
+func (c *conversationReader) choosePage(r *Request, isSearch bool) (int, error) {
 	lastPage := turnPage(c.totals.Turns)
 	if text := r.URL.Query().Get(turnPageParameter); text != "" {
 		page, err := strconv.Atoi(text)
@@ -334,7 +334,7 @@ func (c *conversationReader) choosePage(r *request, isSearch bool) (int, error) 
 	if !isSearch || lastPage == 1 {
 		return 1, nil
 	}
-	number, err := c.findMatch(r.Context(), r.filter.Filter)
+	number, err := c.findMatch(r.Context(), r.Filter.Filter)
 	return min(turnPage(number), lastPage), err
 }
 
@@ -359,7 +359,7 @@ func (c *conversationReader) readView(
 		view.ToolCalls += formatted.toolCalls
 		if failed := formatted.failedTools; len(failed) > 0 {
 			view.FailedCalls += len(failed)
-			view.FailedTurns = append(view.FailedTurns, link{
+			view.FailedTurns = append(view.FailedTurns, Link{
 				Label: fmt.Sprintf("%s in turn %d", strutil.JoinFirst(failed, maxFailedTools), turn.Number),
 				URL:   fmt.Sprintf("#turn-%d", turn.Number),
 			})
@@ -390,7 +390,7 @@ func (c *conversationReader) readView(
 	if view.Caller, err = c.readCaller(ctx, formatter.filter); err != nil {
 		return conversationView{}, err
 	}
-	view.Unreadable = newUnreadableView(c.unreadable)
+	view.Unreadable = NewUnreadableView(c.unreadable)
 	return view, nil
 }
 

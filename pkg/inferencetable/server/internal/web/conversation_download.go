@@ -20,27 +20,27 @@ func (c *conversationReader) fileName(extension string) string {
 	return "conversation-" + c.id[:min(len(c.id), idBytes)] + extension
 }
 
-func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *Request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err
 	}
-	view, err := c.readView(r.Context(), newTurnFormatter(urlFilter{}, downloadLimits, nil), 1, s.prices)
+	view, err := c.readView(r.Context(), newTurnFormatter(Filter{}, downloadLimits, nil), 1, s.prices)
 	if err != nil {
 		return err
 	}
-	s.renderDownload(w, c.fileName(".html"), "conversation.html", view)
+	s.RenderDownload(w, c.fileName(".html"), "conversation.html", view)
 	return nil
 }
 
 // handleConversationJSON streams a whole conversation as a JSON download, one turn at a time. The fields "complete" and
 // "errors" come last, because they are known only at the end.
-func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *Request) error {
 	c, err := r.conversation()
 	if err != nil {
 		return err
 	}
-	setAttachment(w, "application/json", c.fileName(".json"))
+	SetAttachment(w, "application/json", c.fileName(".json"))
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
@@ -60,8 +60,8 @@ func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *request) e
 
 	problems := describeUnreadable(c.unreadable)
 	if err != nil {
-		s.logError(err)
-		problems = append(problems, describeError(err))
+		s.LogError(err)
+		problems = append(problems, DescribeError(err))
 	}
 	write(`], "complete": `, len(problems) == 0)
 	write(`, "errors": `, problems)
@@ -70,7 +70,7 @@ func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *request) e
 }
 
 func describeUnreadable(files []*table.UnreadableError) []string {
-	view := newUnreadableView(files)
+	view := NewUnreadableView(files)
 	problems := []string{}
 	for _, file := range view.Files {
 		problems = append(problems, file.Error())

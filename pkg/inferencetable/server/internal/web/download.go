@@ -21,10 +21,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// renderDownload writes a view as an HTML file that needs no server. The template must be between "download-header" and
+// RenderDownload writes a view as an HTML file that needs no server. The template must be between "download-header" and
 // "download-footer". While it runs, the template function isDownload is true: it must then link only to fragments.
-func (s *Server) renderDownload(w http.ResponseWriter, fileName, templateName string, view any) {
-	setAttachment(w, "text/html; charset=utf-8", fileName)
+func (s *Server) RenderDownload(w http.ResponseWriter, fileName, templateName string, view any) {
+	SetAttachment(w, "text/html; charset=utf-8", fileName)
 	if err := s.downloadTemplates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.Logger().Warn("failed to render a download", zap.String("template", templateName), zap.Error(err))
 	}
@@ -33,8 +33,8 @@ func (s *Server) renderDownload(w http.ResponseWriter, fileName, templateName st
 // unsafeInFileName matches what some file system or shell treats specially.
 var unsafeInFileName = regexp.MustCompile(`[^\w.-]+`)
 
-// setAttachment makes the browser save a response. The file name may be untrusted.
-func setAttachment(w http.ResponseWriter, contentType, fileName string) {
+// SetAttachment makes the browser save a response. The file name may be untrusted.
+func SetAttachment(w http.ResponseWriter, contentType, fileName string) {
 	parameters := map[string]string{"filename": unsafeInFileName.ReplaceAllString(fileName, "_")}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", parameters))
@@ -69,10 +69,10 @@ func (s *Server) parseDownloadTemplates() *template.Template {
 	})
 }
 
-// bodyFileName returns the name under which a body is downloaded. name is "request" or "response". It ignores the content
+// BodyFileName returns the name under which a body is downloaded. name is "request" or "response". It ignores the content
 // type, by which a client could name a program.
-func bodyFileName(name, text string, binary []byte) string {
-	imageType := detectImageType(binary)
+func BodyFileName(name, text string, binary []byte) string {
+	imageType := DetectImageType(binary)
 	switch {
 	case imageType != "":
 		return name + "." + strings.TrimPrefix(imageType, "image/")
@@ -85,8 +85,8 @@ func bodyFileName(name, text string, binary []byte) string {
 	}
 }
 
-// detectImageType returns the media type of PNG, JPEG, GIF or WebP data, or "". Other formats may contain scripts.
-func detectImageType(data []byte) string {
+// DetectImageType returns the media type of PNG, JPEG, GIF or WebP data, or "". Other formats may contain scripts.
+func DetectImageType(data []byte) string {
 	switch contentType := http.DetectContentType(data); contentType {
 	case "image/png", "image/jpeg", "image/gif", "image/webp":
 		return contentType

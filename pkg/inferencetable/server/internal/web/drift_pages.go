@@ -18,12 +18,12 @@ type driftPages struct {
 // comparison never mixes.
 func registerDrift(server *Server, teamBy string) {
 	s := &driftPages{Server: server, teamBy: teamBy}
-	s.handleRoute("GET "+featuresPath, route{handler: s.handleFeatures, renderInvalid: s.renderFeaturesError})
-	s.handleRoute("GET "+featurePath, route{handler: s.handleFeature, renderInvalid: s.renderFeaturesError})
+	s.HandleRoute("GET "+FeaturesPath, Route{Handler: s.handleFeatures, RenderInvalid: s.renderFeaturesError})
+	s.HandleRoute("GET "+featurePath, Route{Handler: s.handleFeature, RenderInvalid: s.renderFeaturesError})
 }
 
 // driftURL returns the URL of the page that compares a period of a service with its usual traffic.
 func driftURL(service drift.Service, period drift.Period) string {
 	parameters := append(driftPeriods{Current: period}.parameters(), serviceParameter, serviceID(service))
-	return urlFilter{}.url(featuresPath, parameters...)
+	return Filter{}.URL(FeaturesPath, parameters...)
 }

@@ -15,13 +15,13 @@ import (
 // trinoTimeout is the timeout of a page whose queries run on Trino, which takes seconds for each aggregation.
 const trinoTimeout = 5 * time.Minute
 
-// chooseEngine decides whether Trino or the table server runs a page's queries, and sets filter.Engine. It returns a
+// ChooseEngine decides whether Trino or the table server runs a page's queries, and sets filter.Engine. It returns a
 // context with that engine's timeout. Call cancel even after an error.
-func (r *request) chooseEngine(
+func (r *Request) ChooseEngine(
 	filter *table.Filter, timeout time.Duration,
 ) (ctx context.Context, cancel context.CancelFunc, err error) {
 	ctx, cancel = context.WithTimeout(r.Context(), timeout)
-	filter.Engine, err = r.querier.PreferredEngine(ctx, *filter)
+	filter.Engine, err = r.Querier.PreferredEngine(ctx, *filter)
 	if filter.Engine == table.EngineTrino {
 		cancel()
 		ctx, cancel = context.WithTimeout(r.Context(), trinoTimeout)
@@ -29,8 +29,8 @@ func (r *request) chooseEngine(
 	return ctx, cancel, err
 }
 
-// completeUntil returns the time up to which a result from Trino is complete, or zero if Trino did not run the query.
-func completeUntil(result table.Aggregation) time.Time {
+// CompleteUntil returns the time up to which a result from Trino is complete, or zero if Trino did not run the query.
+func CompleteUntil(result table.Aggregation) time.Time {
 	if result.Engine != table.EngineTrino {
 		return time.Time{}
 	}

@@ -46,7 +46,7 @@ type exchangeView struct {
 	// Cost is empty if it is unknown.
 	Cost    string
 	Owners  []ownerView
-	Formats []link
+	Formats []Link
 	ListURL string
 	Context contextView
 	Scores  scoresView
@@ -94,35 +94,35 @@ type metadataEntry struct {
 	IsFolded bool
 }
 
-func (s *queryPages) handleExchange(w http.ResponseWriter, r *request) error {
-	x, err := r.selectExchange(table.Query{WithScores: true})
+func (s *queryPages) handleExchange(w http.ResponseWriter, r *Request) error {
+	x, err := r.SelectExchange(table.Query{WithScores: true})
 	if err != nil {
 		return err
 	}
 
-	view := newExchangeView(x, r.filter, r.URL.Query())
+	view := newExchangeView(x, r.Filter, r.URL.Query())
 	view.Title = strutil.TruncateRunes(exchangeTitle(x), maxTitleRunes)
 	if cost := s.prices.Cost(x); cost.Valid {
 		view.Cost = s.formatCost(cost.Decimal.InexactFloat64())
 	}
-	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.IsOperator())
+	view.Scores = newScoresView(x, r.Filter, exchangeScoreLimits, s.IsOperator())
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
 	if s.IsOperator() {
-		resolved, err := r.withHistory(x)
+		resolved, err := r.WithHistory(x)
 		if err != nil {
 			return err
 		}
 		view.SkipReason = replay.SkipReason(resolved, x.Path) // The form asks whether to allow an unknown path.
 		if view.SkipReason == "" {
-			view.ResendURL = r.filter.url(resendPath(x.Key()))
+			view.ResendURL = r.Filter.URL(ResendPath(x.Key()))
 		}
 	}
 	tabTitle := view.Title
 	if input, _ := x.Excerpts(); input != "" {
 		tabTitle = strutil.Abridge(input, maxTitleRunes) + " – " + view.Title
 	}
-	s.renderPage(w, r, http.StatusOK, tabTitle, "exchange.html", view)
+	s.RenderPage(w, r, http.StatusOK, tabTitle, "exchange.html", view)
 	return nil
 }
 
@@ -142,11 +142,11 @@ type ownerView struct {
 	Marked     template.HTML
 }
 
-func newOwnerViews(x *table.Exchange, filter urlFilter, marker *markup.Marker) []ownerView {
+func newOwnerViews(x *table.Exchange, filter Filter, marker *markup.Marker) []ownerView {
 	var views []ownerView
 	add := func(title, field, id string) {
 		if id != "" {
-			listURL := filter.withoutConditions().url("/", field, id)
+			listURL := filter.WithoutConditions().URL("/", field, id)
 			views = append(views, ownerView{Title: title, URL: listURL, Marked: marker.MarkText(id)})
 		}
 	}
@@ -155,7 +155,7 @@ func newOwnerViews(x *table.Exchange, filter urlFilter, marker *markup.Marker) [
 	return views
 }
 
-func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exchangeView {
+func newExchangeView(x *table.Exchange, filter Filter, query url.Values) exchangeView {
 	formatName := query.Get(formatParameter)
 	request := contents.Request(x.Decoder(), x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
@@ -175,20 +175,20 @@ func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exch
 
 	view := exchangeView{
 		Exchange: x,
-		ListURL:  filter.pageURL("/"),
+		ListURL:  filter.PageURL("/"),
 		Request:  newBodyView(requestBody(x), current == jsonFormat),
 		Response: newBodyView(responseBody(x), current == jsonFormat || current == rowsFormat),
 	}
 	for _, format := range formats {
-		formatURL := filter.url(exchangePath(x.Key()), formatParameter, format.name)
-		view.Formats = append(view.Formats, link{Label: format.label, URL: formatURL, IsCurrent: format == current})
+		formatURL := filter.URL(ExchangePath(x.Key()), formatParameter, format.name)
+		view.Formats = append(view.Formats, Link{Label: format.label, URL: formatURL, IsCurrent: format == current})
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
 		if attribute == cloudevent.UserID || attribute == cloudevent.SessionID {
 			continue // These are the Owners.
 		}
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
-		entry.URL = filter.withoutConditions().url("/", entry.Field, entry.Value)
+		entry.URL = filter.WithoutConditions().URL("/", entry.Field, entry.Value)
 		entry.IsFolded = attribute == table.FeatureNamesAttribute
 		view.Metadata = append(view.Metadata, entry)
 	}
@@ -198,7 +198,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exch
 	}
 	if current == rowsFormat {
 		view.Rows = newRowsView(batch, query, func(pairs ...string) string {
-			return filter.url(exchangePath(x.Key()), append(pairs, formatParameter, formatName)...)
+			return filter.URL(ExchangePath(x.Key()), append(pairs, formatParameter, formatName)...)
 		})
 	}
 	if x.Decoder().Family() == payload.FamilyPredictive && batch.Features.Problem != rows.ProblemNoBody {
@@ -249,7 +249,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 
 	switch {
 	case x.IsCancelled(), x.HasFailed() && x.Status/100 == 2:
-		view.Warning = newStatusBadge(x).Title
+		view.Warning = NewStatusBadge(x).Title
 	case x.HasFailed():
 		view.OutputTitle = "Error"
 	}

@@ -42,18 +42,18 @@ type periodChoice struct {
 }
 
 // parsePeriodChoice returns the current period even with an error.
-func parsePeriodChoice(r *request) (periodChoice, error) {
+func parsePeriodChoice(r *Request) (periodChoice, error) {
 	query := r.URL.Query()
-	window, err := table.ParseBounds(query.Get(usualSinceParameter), query.Get(usualUntilParameter), r.now)
+	window, err := table.ParseBounds(query.Get(usualSinceParameter), query.Get(usualUntilParameter), r.Now)
 	choice := periodChoice{
-		current: drift.Period{Since: r.filter.Since.UTC(), Until: r.filter.Until.UTC()},
+		current: drift.Period{Since: r.Filter.Since.UTC(), Until: r.Filter.Until.UTC()},
 		window:  drift.Period{Since: window.Since.UTC(), Until: window.Until.UTC()},
 		usual:   query.Get(usualParameter),
 	}
 	if choice.current.Until.IsZero() {
 		// Round to whole seconds, which are easier to read in links and commands.
 		choice.current.Since = choice.current.Since.Truncate(time.Second)
-		choice.current.Until = r.now.UTC().Truncate(time.Second).Add(time.Second)
+		choice.current.Until = r.Now.UTC().Truncate(time.Second).Add(time.Second)
 	}
 	if err != nil {
 		return choice, fmt.Errorf("the usual period: %w", err)
@@ -65,8 +65,8 @@ func parsePeriodChoice(r *request) (periodChoice, error) {
 	return choice, nil
 }
 
-// writtenUsualPeriod returns the request's URL parameters for the drift baseline, as pairs for [urlFilter.url].
-func writtenUsualPeriod(r *request) []string {
+// writtenUsualPeriod returns the request's URL parameters for the drift baseline, as pairs for [Filter.url].
+func writtenUsualPeriod(r *Request) []string {
 	const maxTimeBytes = 100
 
 	var pairs []string
@@ -93,11 +93,11 @@ func (c periodChoice) resolve(ctx context.Context, querier table.Querier, filter
 		if err != nil {
 			return driftPeriods{}, err
 		}
-		c.current.Since = cmp.Or(first, c.current.Until.Add(-day)).UTC()
+		c.current.Since = cmp.Or(first, c.current.Until.Add(-Day)).UTC()
 	}
 	current := c.current
 	until := cmp.Or(c.window.Until, current.Since)
-	window := drift.Period{Since: cmp.Or(c.window.Since, until.Add(-day)), Until: until}
+	window := drift.Period{Since: cmp.Or(c.window.Since, until.Add(-Day)), Until: until}
 	withDays := driftPeriods{Current: current}
 	withWindow := driftPeriods{Current: current, Window: window, HasWindow: true}
 
@@ -199,36 +199,36 @@ func chooseSplit(times []time.Time) (_ time.Time, isAtPause bool) {
 	return middle, false
 }
 
-// parameters returns the periods as pairs for [urlFilter.url].
+// parameters returns the periods as pairs for [Filter.url].
 func (p driftPeriods) parameters() []string {
 	pairs := []string{
-		table.SinceParameter, formatInstant(p.Current.Since), table.UntilParameter, formatInstant(p.Current.Until),
+		table.SinceParameter, FormatInstant(p.Current.Since), table.UntilParameter, FormatInstant(p.Current.Until),
 	}
 	if !p.HasWindow {
 		return append(pairs, usualParameter, usualDays)
 	}
 	return append(pairs,
-		usualSinceParameter, formatInstant(p.Window.Since), usualUntilParameter, formatInstant(p.Window.Until))
+		usualSinceParameter, FormatInstant(p.Window.Since), usualUntilParameter, FormatInstant(p.Window.Until))
 }
 
 // usualMenu is the form that selects the drift baseline, which the UI calls the usual period.
 type usualMenu struct {
-	Presets []link
+	Presets []Link
 	// Since and Until prefill the date inputs if the user has chosen an explicit baseline period.
 	Since, Until string
 	// Hidden holds the parameters that the form resubmits as hidden inputs.
 	Hidden url.Values
 }
 
-func newUsualMenu(r *request, page *driftPage) usualMenu {
+func newUsualMenu(r *Request, page *driftPage) usualMenu {
 	query := r.URL.Query()
-	menu := usualMenu{Hidden: r.filter.query(usualParameter, "")}
+	menu := usualMenu{Hidden: r.Filter.Query(usualParameter, "")}
 	switch {
 	case page.invalid != nil:
 		menu.Since, menu.Until = query.Get(usualSinceParameter), query.Get(usualUntilParameter)
 	case query.Get(usualSinceParameter)+query.Get(usualUntilParameter) != "":
-		menu.Since = page.periods.Window.Since.In(r.now.Location()).Format(calendarLayout)
-		menu.Until = page.periods.Window.Until.In(r.now.Location()).Format(calendarLayout)
+		menu.Since = page.periods.Window.Since.In(r.Now.Location()).Format(CalendarLayout)
+		menu.Until = page.periods.Window.Until.In(r.Now.Location()).Format(CalendarLayout)
 	}
 	for _, preset := range []struct{ label, usual string }{
 		{"automatic", ""},
@@ -236,9 +236,9 @@ func newUsualMenu(r *request, page *driftPage) usualMenu {
 		{"the 24 hours before the range", usualEarlier},
 		{"the first part of the range", usualSplit},
 	} {
-		menu.Presets = append(menu.Presets, link{
+		menu.Presets = append(menu.Presets, Link{
 			Label:     preset.label,
-			URL:       r.filter.url(featuresPath, usualParameter, preset.usual),
+			URL:       r.Filter.URL(FeaturesPath, usualParameter, preset.usual),
 			IsCurrent: menu.Since+menu.Until == "" && query.Get(usualParameter) == preset.usual,
 		})
 	}

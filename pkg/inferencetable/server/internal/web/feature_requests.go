@@ -57,11 +57,11 @@ type featureView struct {
 	LatestURL, OlderURL string
 	// Exchanges counts the exchanges in the period, Sampled those that were examined, and Total the matches among them.
 	Total, Sampled, Exchanges int
-	Unreadable                unreadableView
+	Unreadable                UnreadableView
 }
 
 type binRow struct {
-	Link           link
+	Link           Link
 	Current, Usual string
 }
 
@@ -71,11 +71,11 @@ type featureRequest struct {
 	Exchange           *table.Exchange
 	MatchingRows, Rows int
 	// Value is the feature's value in the first matching row, whose index is Row.
-	Value cellView
+	Value CellView
 	Row   int
 }
 
-func (s *driftPages) handleFeature(w http.ResponseWriter, r *request) error {
+func (s *driftPages) handleFeature(w http.ResponseWriter, r *Request) error {
 	var view featureView
 	err := s.withDrift(r, func(ctx context.Context, page *driftPage) (err error) {
 		view, err = loadFeatureView(ctx, r, page)
@@ -84,11 +84,11 @@ func (s *driftPages) handleFeature(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	s.renderPage(w, r, http.StatusOK, "Feature", "feature.html", view)
+	s.RenderPage(w, r, http.StatusOK, "Feature", "feature.html", view)
 	return nil
 }
 
-func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureView, error) {
+func loadFeatureView(ctx context.Context, r *Request, page *driftPage) (featureView, error) {
 	if page.invalid != nil {
 		return featureView{}, page.invalid
 	}
@@ -111,11 +111,11 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	view := featureView{
 		Line:    newFeatureLine(finding),
 		Service: page.service.String(),
-		BackURL: page.url(r.filter, featuresPath),
+		BackURL: page.url(r.Filter, FeaturesPath),
 		Periods: periods,
 		Notes:   page.result.Notes,
 	}
-	view.Line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
+	view.Line.URL = page.url(r.Filter, featurePath, columnParameter(finding.Column), finding.Name)
 	query := drift.MatchQuery{
 		Service:   page.service,
 		Period:    periods.Current,
@@ -131,7 +131,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	for i, bin := range labelBins(finding.Histogram) {
 		number := strconv.Itoa(i)
 		row := binRow{
-			Link:    link{Label: bin.Label, URL: view.Line.URL + "&" + binParameter + "=" + number},
+			Link:    Link{Label: bin.Label, URL: view.Line.URL + "&" + binParameter + "=" + number},
 			Current: format.Percent(bin.Current),
 			Usual:   format.Percent(bin.Usual),
 		}
@@ -143,7 +143,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		view.Bins = append(view.Bins, row)
 	}
 
-	before, err := r.keyParameter(beforeParameter)
+	before, err := r.KeyParameter(BeforeParameter)
 	if err != nil {
 		return featureView{}, err
 	}
@@ -158,22 +158,22 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	}
 	if view.Last < matches.Total {
 		last := matches.Matches[len(matches.Matches)-1].Exchange.Key()
-		view.OlderURL = listURL + "&" + url.Values{beforeParameter: {last.String()}}.Encode()
+		view.OlderURL = listURL + "&" + url.Values{BeforeParameter: {last.String()}}.Encode()
 	}
 	view.Total, view.Sampled, view.Exchanges = matches.Total, matches.SampledExchanges, matches.Exchanges
-	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
+	view.Unreadable = NewUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
 	for _, match := range matches.Matches {
 		x := match.Exchange
 		readlog.Add(r.Context(), x)
 		view.Requests = append(view.Requests, featureRequest{
-			URL: cellURL(r.filter.withoutConditions(), x.Key(), match.FirstRow, match.Column, finding.Output),
+			URL: CellURL(r.Filter.WithoutConditions(), x.Key(), match.FirstRow, match.Column, finding.Output),
 			Exchange: &table.Exchange{
 				Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed,
 				Cancelled: strings.Clone(x.Cancelled),
 			},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
-			Value:        newCellView(match.FirstValue, finding.Output),
+			Value:        NewCellView(match.FirstValue, finding.Output),
 			Row:          match.FirstRow,
 		})
 	}
@@ -217,7 +217,7 @@ func describeCondition(condition drift.Condition) string {
 func listCategories(categories []string) string {
 	texts := make([]string, len(categories))
 	for i, category := range categories {
-		texts[i] = formatCategory(category)
+		texts[i] = FormatCategory(category)
 	}
 	return strutil.Truncate(strings.Join(texts, ", "), maxValueBytes)
 }

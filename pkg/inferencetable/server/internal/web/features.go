@@ -46,7 +46,7 @@ type driftPage struct {
 }
 
 // withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
-func (s *driftPages) withDrift(r *request, use func(context.Context, *driftPage) error) error {
+func (s *driftPages) withDrift(r *Request, use func(context.Context, *driftPage) error) error {
 	// A comparison reads the bodies of a sample, and shows only their distribution.
 	ctx, cancel := context.WithTimeout(readlog.Skip(r.Context()), driftTimeout)
 	defer cancel()
@@ -62,14 +62,14 @@ func (s *driftPages) withDrift(r *request, use func(context.Context, *driftPage)
 	return err
 }
 
-func (s *driftPages) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
+func (s *driftPages) loadDriftPage(ctx context.Context, r *Request) (*driftPage, error) {
 	choice, err := parsePeriodChoice(r)
-	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}, invalid: err}
+	page := &driftPage{detector: &drift.Detector{Querier: r.Querier, TeamBy: s.teamBy}, invalid: err}
 	var listed drift.Period
 	if !choice.current.Since.IsZero() {
 		listed.Since = choice.current.Since.AddDate(0, 0, -drift.HistoryDays)
 	}
-	if page.services, err = page.detector.Services(ctx, listed.Restrict(r.filter.Filter)); err != nil {
+	if page.services, err = page.detector.Services(ctx, listed.Restrict(r.Filter.Filter)); err != nil {
 		return nil, err
 	}
 	page.service, page.hasService = chooseService(page.services.Services, r.URL.Query().Get(serviceParameter))
@@ -77,7 +77,7 @@ func (s *driftPages) loadDriftPage(ctx context.Context, r *request) (*driftPage,
 		return page, nil
 	}
 
-	r.filter.options = urlFilter{}.query(serviceParameter, serviceID(page.service), usualParameter, choice.usual)
+	r.Filter.Options = Filter{}.Query(serviceParameter, serviceID(page.service), usualParameter, choice.usual)
 	if page.invalid != nil {
 		return page, nil
 	}
@@ -128,12 +128,12 @@ func chooseService(services []drift.Service, id string) (_ drift.Service, exists
 }
 
 // url returns a link with this page's periods as absolute times, so that it always shows the same comparison.
-func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
-	return filter.url(path, slices.Concat(p.periods.parameters(), pairs)...)
+func (p *driftPage) url(filter Filter, path string, pairs ...string) string {
+	return filter.URL(path, slices.Concat(p.periods.parameters(), pairs)...)
 }
 
 type featuresView struct {
-	Services []link
+	Services []Link
 	// Service is the name of the selected service, or empty.
 	Service string
 	// Conditions is the filter without its period.
@@ -150,7 +150,7 @@ type featuresView struct {
 	Lines   []featureLine
 	// HasMoreServices is true if Services is truncated.
 	HasMoreServices bool
-	Unreadable      unreadableView
+	Unreadable      UnreadableView
 	// Command is the equivalent "sidenote drift" command. It is empty for teams, who cannot reach the API.
 	Command string
 }
@@ -182,19 +182,19 @@ func labelBins(bins []drift.Bin) []drift.Bin {
 	bins = slices.Clone(bins)
 	for i, bin := range bins {
 		if bin.Condition.Operator == drift.IsCategory {
-			bins[i].Label = formatCategory(bin.Label)
+			bins[i].Label = FormatCategory(bin.Label)
 		}
 	}
 	return bins
 }
 
-func (s *driftPages) handleFeatures(w http.ResponseWriter, r *request) error {
+func (s *driftPages) handleFeatures(w http.ResponseWriter, r *Request) error {
 	var view featuresView
 	status := http.StatusOK
 	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
 		view = newFeaturesView(r, page)
 		if page.invalid != nil {
-			status, view.Error = statusCode(page.invalid), page.invalid.Error()
+			status, view.Error = StatusCode(page.invalid), page.invalid.Error()
 		} else if s.IsOperator() && page.hasService {
 			view.Command = driftCommand(r, page)
 		}
@@ -203,28 +203,28 @@ func (s *driftPages) handleFeatures(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	s.renderPage(w, r, status, "Features", "features.html", view)
+	s.RenderPage(w, r, status, "Features", "features.html", view)
 	return nil
 }
 
 // renderFeaturesError shows an error that keeps the page from listing its services, as in the time range.
-func (s *driftPages) renderFeaturesError(w http.ResponseWriter, r *request, err error) {
-	s.renderPage(w, r, statusCode(err), "Features", "features.html", featuresView{Error: err.Error()})
+func (s *driftPages) renderFeaturesError(w http.ResponseWriter, r *Request, err error) {
+	s.RenderPage(w, r, StatusCode(err), "Features", "features.html", featuresView{Error: err.Error()})
 }
 
-func newFeaturesView(r *request, page *driftPage) featuresView {
+func newFeaturesView(r *Request, page *driftPage) featuresView {
 	view := featuresView{
-		Conditions:      r.filter.searchBox(),
-		ClearURL:        r.filter.withoutConditions().url(featuresPath),
-		AllTimeURL:      r.filter.allTimeURL(),
+		Conditions:      r.Filter.SearchBox(),
+		ClearURL:        r.Filter.WithoutConditions().URL(FeaturesPath),
+		AllTimeURL:      r.Filter.AllTimeURL(),
 		HasMoreServices: page.services.IsTruncated,
-		Unreadable:      newUnreadableView(page.services.Unreadable),
+		Unreadable:      NewUnreadableView(page.services.Unreadable),
 	}
 	for _, service := range page.services.Services {
 		id := serviceID(service)
-		view.Services = append(view.Services, link{
+		view.Services = append(view.Services, Link{
 			Label:     service.String(),
-			URL:       r.filter.url(featuresPath, slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})...),
+			URL:       r.Filter.URL(FeaturesPath, slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})...),
 			IsCurrent: page.hasService && id == serviceID(page.service),
 		})
 	}
@@ -238,7 +238,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	if page.invalid != nil {
 		return view
 	}
-	view.Unreadable = newUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
+	view.Unreadable = NewUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
 	view.Verdict = describeVerdict(page.result, len(view.Unreadable.Files) > 0)
 
 	summary := *page.result
@@ -251,7 +251,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	var drifted, others []featureLine
 	for _, finding := range page.result.Findings {
 		line := newFeatureLine(finding)
-		line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
+		line.URL = page.url(r.Filter, featurePath, columnParameter(finding.Column), finding.Name)
 		if line.IsDrifted || line.IsChanging {
 			drifted = append(drifted, line)
 		} else {
@@ -299,22 +299,22 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 }
 
 // driftCommand returns the command that compares the same rows as the page.
-func driftCommand(r *request, page *driftPage) string {
-	words := append([]string{"sidenote", "drift"}, fromFlag(r)...)
+func driftCommand(r *Request, page *driftPage) string {
+	words := append([]string{"sidenote", "drift"}, FromFlag(r)...)
 	if teamBy := page.detector.TeamBy; teamBy != "" {
 		words = append(words, "--team-by", strutil.ShellWord(teamBy))
 	}
 	parameters := page.service.Filter.Values()
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
-			words = append(words, whereFlag(name, value)...)
+			words = append(words, WhereFlag(name, value)...)
 		}
 	}
 	current, window := page.periods.Current, page.periods.Window
-	words = append(words, "--since", formatInstant(current.Since), "--until", formatInstant(current.Until))
+	words = append(words, "--since", FormatInstant(current.Since), "--until", FormatInstant(current.Until))
 	if page.periods.HasWindow {
 		words = append(words,
-			"--reference-since", formatInstant(window.Since), "--reference-until", formatInstant(window.Until))
+			"--reference-since", FormatInstant(window.Since), "--reference-until", FormatInstant(window.Until))
 	}
 	return strings.Join(words, " ")
 }

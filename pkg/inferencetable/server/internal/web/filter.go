@@ -18,60 +18,60 @@ import (
 )
 
 const (
-	// maxFilterBytes bounds an encoded filter, which every link of the list repeats.
-	maxFilterBytes = 4000
+	// MaxFilterBytes bounds an encoded filter, which every link of the list repeats.
+	MaxFilterBytes = 4000
 )
 
-// sortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
-const sortParameter = "_sort"
+// SortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
+const SortParameter = "_sort"
 
-// costSort orders by cost, which the UI computes because the table stores none. It lists only the most expensive rows.
-var costSort = table.Sort{By: "cost", IsDescending: true}
+// CostSort orders by cost, which the UI computes because the table stores none. It lists only the most expensive rows.
+var CostSort = table.Sort{By: "cost", IsDescending: true}
 
-// urlFilter is a filter together with its URL parameters. Links carry the parameters as the user wrote them, except
+// Filter is a filter together with its URL parameters. Links carry the parameters as the user wrote them, except
 // that the time range is rewritten to mean the same in every time zone.
-type urlFilter struct {
+type Filter struct {
 	table.Filter
-	// parameters holds the URL parameters for the conditions and the sort order, but not for the time range.
-	parameters url.Values
-	period     timeRange
-	sort       table.Sort
-	// page is the path that the filter menus link to. options are that page's own parameters, which the links keep.
-	page    string
-	options url.Values
+	// Parameters holds the URL parameters for the conditions and the sort order, but not for the time range.
+	Parameters url.Values
+	Period     TimeRange
+	Sort       table.Sort
+	// Page is the path that the filter menus link to. options are that page's own parameters, which the links keep.
+	Page    string
+	Options url.Values
 	// position has the pairs of URL parameters that select a page of the list.
 	position []string
-	// paused and chosenRange are the values of pausedParameter and chosenRangeParameter.
+	// paused and chosenRange are the values of PausedParameter and chosenRangeParameter.
 	paused, chosenRange string
 }
 
 // parseURLFilter parses a page's conditions, time range and _sort. It ignores other parameters that start with "_".
-func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
+func parseURLFilter(query url.Values, now time.Time) (Filter, error) {
 	parameters := filterParameters(query)
-	if len(parameters.Encode()) > maxFilterBytes {
-		return urlFilter{}, table.Invalidf("the filter is too long: it must have at most %d bytes", maxFilterBytes)
+	if len(parameters.Encode()) > MaxFilterBytes {
+		return Filter{}, table.Invalidf("the filter is too long: it must have at most %d bytes", MaxFilterBytes)
 	}
 
 	var err error
-	filter := urlFilter{parameters: parameters, page: "/"}
-	before, paused, chosenRange := query.Get(beforeParameter), query.Get(pausedParameter), query.Get(chosenRangeParameter)
-	if len(before+paused+chosenRange) < maxFilterBytes {
-		filter.position = []string{beforeParameter, before, pausedParameter, paused, chosenRangeParameter, chosenRange}
+	filter := Filter{Parameters: parameters, Page: "/"}
+	before, paused, chosenRange := query.Get(BeforeParameter), query.Get(PausedParameter), query.Get(chosenRangeParameter)
+	if len(before+paused+chosenRange) < MaxFilterBytes {
+		filter.position = []string{BeforeParameter, before, PausedParameter, paused, chosenRangeParameter, chosenRange}
 		filter.paused, filter.chosenRange = paused, chosenRange
 	}
-	if filter.period, err = parseTimeRange(parameters, now); err != nil {
+	if filter.Period, err = parseTimeRange(parameters, now); err != nil {
 		return filter, err
 	}
 	maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isRangeParameter(name) })
 	if filter.Filter, err = table.ParseFilter(parameters, now); err != nil {
 		return filter, err
 	}
-	filter.Since, filter.Until = filter.period.Since, filter.period.Until
-	if filter.sort, err = parseListSort(query.Get(sortParameter)); err != nil {
+	filter.Since, filter.Until = filter.Period.Since, filter.Period.Until
+	if filter.Sort, err = parseListSort(query.Get(SortParameter)); err != nil {
 		return filter, err
 	}
-	if filter.isSorted() {
-		parameters.Set(sortParameter, filter.sort.String())
+	if filter.IsSorted() {
+		parameters.Set(SortParameter, filter.Sort.String())
 	}
 	return filter, nil
 }
@@ -103,40 +103,41 @@ func filterParameters(query url.Values) url.Values {
 	return parameters
 }
 
-// isEmpty reports whether the filter selects everything in its range.
-func (f urlFilter) isEmpty() bool {
-	onlySorts := len(f.parameters) == 1 && f.isSorted()
-	return len(f.parameters) == 0 || onlySorts
+// IsEmpty reports whether the filter selects everything in its range.
+func (f Filter) IsEmpty() bool {
+	onlySorts := len(f.Parameters) == 1 && f.IsSorted()
+	return len(f.Parameters) == 0 || onlySorts
 }
 
-func (f urlFilter) isSorted() bool {
-	return f.sort != table.Sort{}
+// IsSorted reports whether the list has another order than newest first.
+func (f Filter) IsSorted() bool {
+	return f.Sort != table.Sort{}
 }
 
-// searchBox returns the whole filter as text, except for the range and the sort.
-func (f urlFilter) searchBox() string {
+// SearchBox returns the whole filter as text, except for the range and the sort.
+func (f Filter) SearchBox() string {
 	var conditions []table.Comparison
-	for _, name := range slices.Sorted(maps.Keys(f.parameters)) {
-		if name == table.SearchParameter || name == sortParameter {
+	for _, name := range slices.Sorted(maps.Keys(f.Parameters)) {
+		if name == table.SearchParameter || name == SortParameter {
 			continue
 		}
-		for _, value := range f.parameters[name] {
+		for _, value := range f.Parameters[name] {
 			conditions = append(conditions, table.ParameterComparison(name, value))
 		}
 	}
-	return table.JoinSearch(conditions, f.parameters.Get(table.SearchParameter))
+	return table.JoinSearch(conditions, f.Parameters.Get(table.SearchParameter))
 }
 
-// withoutConditions returns a filter with only the time range of f, for links that drop the other conditions.
-func (f urlFilter) withoutConditions() urlFilter {
-	return urlFilter{period: f.period, page: "/"}
+// WithoutConditions returns a filter with only the time range of f, for links that drop the other conditions.
+func (f Filter) WithoutConditions() Filter {
+	return Filter{Period: f.Period, Page: "/"}
 }
 
-// query returns the filter's parameters. Pairs of a name and a value override them, and an empty value removes one.
-func (f urlFilter) query(pairs ...string) url.Values {
-	parameters := f.period.parameters()
-	maps.Copy(parameters, f.parameters)
-	maps.Copy(parameters, f.options)
+// Query returns the filter's parameters. Pairs of a name and a value override them, and an empty value removes one.
+func (f Filter) Query(pairs ...string) url.Values {
+	parameters := f.Period.parameters()
+	maps.Copy(parameters, f.Parameters)
+	maps.Copy(parameters, f.Options)
 	for pair := range slices.Chunk(pairs, 2) {
 		parameters.Set(pair[0], pair[1])
 		if pair[1] == "" {
@@ -146,21 +147,21 @@ func (f urlFilter) query(pairs ...string) url.Values {
 	return parameters
 }
 
-// url appends the filter's parameters to path. pairs alternates names and values that override those parameters.
-func (f urlFilter) url(path string, pairs ...string) string {
-	return strings.TrimSuffix(path+"?"+f.query(pairs...).Encode(), "?")
+// URL appends the filter's parameters to path. pairs alternates names and values that override those parameters.
+func (f Filter) URL(path string, pairs ...string) string {
+	return strings.TrimSuffix(path+"?"+f.Query(pairs...).Encode(), "?")
 }
 
-// allTimeURL links to the same page for all time. It is empty if the page already shows all time.
-func (f urlFilter) allTimeURL() string {
-	if f.period.since == allTime {
+// AllTimeURL links to the same page for all time. It is empty if the page already shows all time.
+func (f Filter) AllTimeURL() string {
+	if f.Period.since == AllTime {
 		return ""
 	}
-	return f.url(f.page, table.SinceParameter, allTime, table.UntilParameter, "")
+	return f.URL(f.Page, table.SinceParameter, AllTime, table.UntilParameter, "")
 }
 
-// bounded returns the filter with Until set to now if it was open-ended.
-func (f urlFilter) bounded(now time.Time) table.Filter {
+// Bounded returns the filter with Until set to now if it was open-ended.
+func (f Filter) Bounded(now time.Time) table.Filter {
 	filter := f.Filter
 	if filter.Until.IsZero() {
 		filter.Until = now
@@ -168,55 +169,55 @@ func (f urlFilter) bounded(now time.Time) table.Filter {
 	return filter
 }
 
-// link is a hyperlink for a template, such as a menu entry. IsCurrent marks it as selected.
-type link struct {
+// Link is a hyperlink for a template, such as a menu entry. IsCurrent marks it as selected.
+type Link struct {
 	Label, URL string
 	IsCurrent  bool
 }
 
-// newFilterLink returns a link to a filtered page. Its URL is empty if it would exceed maxFilterBytes.
-func newFilterLink(label, pageURL string, isCurrent bool) link {
-	if len(pageURL) > len("/?")+maxFilterBytes {
+// NewFilterLink returns a link to a filtered page. Its URL is empty if it would exceed MaxFilterBytes.
+func NewFilterLink(label, pageURL string, isCurrent bool) Link {
+	if len(pageURL) > len("/?")+MaxFilterBytes {
 		pageURL = ""
 	}
-	return link{Label: strutil.Truncate(label, maxNameBytes), URL: pageURL, IsCurrent: isCurrent}
+	return Link{Label: strutil.Truncate(label, MaxNameBytes), URL: pageURL, IsCurrent: isCurrent}
 }
 
-// link returns a link to the page with one parameter changed.
-func (f urlFilter) link(label, name, value string) link {
-	return newFilterLink(label, f.forNewList().url(f.page, name, value), f.parameters.Get(name) == value)
+// Link returns a link to the page with one parameter changed.
+func (f Filter) Link(label, name, value string) Link {
+	return NewFilterLink(label, f.ForNewList().URL(f.Page, name, value), f.Parameters.Get(name) == value)
 }
 
-// anyValueLink returns a link that removes all conditions on a field.
-func (f urlFilter) anyValueLink(field string) link {
+// AnyValueLink returns a link that removes all conditions on a field.
+func (f Filter) AnyValueLink(field string) Link {
 	var pairs []string
-	for name := range f.parameters {
+	for name := range f.Parameters {
 		if table.ParameterComparison(name, "").Field == field {
 			pairs = append(pairs, name, "")
 		}
 	}
-	return newFilterLink("any", f.forNewList().url(f.page, pairs...), len(pairs) == 0)
+	return NewFilterLink("any", f.ForNewList().URL(f.Page, pairs...), len(pairs) == 0)
 }
 
-// toggle returns a link that adds a value to the selected values of a field, or removes it.
-func (f urlFilter) toggle(field, value string) link {
-	values := slices.DeleteFunc(slices.Clone(f.parameters[field]), func(other string) bool { return other == value })
-	isCurrent := len(values) < len(f.parameters[field])
+// Toggle returns a link that adds a value to the selected values of a field, or removes it.
+func (f Filter) Toggle(field, value string) Link {
+	values := slices.DeleteFunc(slices.Clone(f.Parameters[field]), func(other string) bool { return other == value })
+	isCurrent := len(values) < len(f.Parameters[field])
 	if !isCurrent {
 		values = append(values, value)
 	}
-	f.parameters = maps.Clone(f.parameters)
-	f.parameters[field] = values
+	f.Parameters = maps.Clone(f.Parameters)
+	f.Parameters[field] = values
 	if len(values) == 0 {
-		delete(f.parameters, field)
+		delete(f.Parameters, field)
 	}
-	return newFilterLink(usage.ValueLabel(value), f.forNewList().url(f.page), isCurrent)
+	return NewFilterLink(usage.ValueLabel(value), f.ForNewList().URL(f.Page), isCurrent)
 }
 
-// parseListSort parses the value of sortParameter. It returns the zero value for the default order, newest first.
+// parseListSort parses the value of SortParameter. It returns the zero value for the default order, newest first.
 func parseListSort(text string) (table.Sort, error) {
-	if text == costSort.String() {
-		return costSort, nil
+	if text == CostSort.String() {
+		return CostSort, nil
 	}
 	sort, err := table.ParseSort(text)
 	if sort.By == table.TimeColumn.Name && sort.IsDescending {
@@ -225,7 +226,7 @@ func parseListSort(text string) (table.Sort, error) {
 	return sort, err
 }
 
-// pageURL is like url, and keeps the page of the list: for the links to a row's details, and for those back.
-func (f urlFilter) pageURL(path string, pairs ...string) string {
-	return f.url(path, slices.Concat(f.position, pairs)...)
+// PageURL is like url, and keeps the page of the list: for the links to a row's details, and for those back.
+func (f Filter) PageURL(path string, pairs ...string) string {
+	return f.URL(path, slices.Concat(f.position, pairs)...)
 }

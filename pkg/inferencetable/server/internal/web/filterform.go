@@ -68,11 +68,11 @@ var commonFields = []string{"service", "status", "failed", "model", table.ToolFi
 
 // newFilterForm builds menus for the common fields, for the fields in the filter, and for the given metadata attributes
 // and other fields.
-func newFilterForm(filter urlFilter, attributes []string, fields ...string) filterForm {
-	cleared := urlFilter{period: filter.period, options: filter.options}
-	form := filterForm{Text: filter.searchBox(), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
-	if !filter.isEmpty() {
-		form.ClearURL = cleared.url(filter.page)
+func newFilterForm(filter Filter, attributes []string, fields ...string) filterForm {
+	cleared := Filter{Period: filter.Period, Options: filter.Options}
+	form := filterForm{Text: filter.SearchBox(), Options: cleared.Query(), AllTimeURL: filter.AllTimeURL()}
+	if !filter.IsEmpty() {
+		form.ClearURL = cleared.URL(filter.Page)
 		form.Searched = filter.ExplainEmpty()
 	}
 
@@ -90,12 +90,12 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	slices.Sort(others)
 
 	for _, name := range slices.Concat(commonFields, slices.Compact(others)) {
-		path := strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)
+		path := strings.TrimSuffix(filter.Page, "/") + "/values/" + url.PathEscape(name)
 		form.Fields = append(form.Fields, fieldMenu{
 			Name:        name,
-			Values:      filter.parameters[name],
+			Values:      filter.Parameters[name],
 			Comparisons: comparisons[name],
-			ValuesURL:   cleared.url(path, table.SearchParameter, form.Text, sortParameter, filter.sort.String()),
+			ValuesURL:   cleared.URL(path, table.SearchParameter, form.Text, SortParameter, filter.Sort.String()),
 		})
 	}
 	return form

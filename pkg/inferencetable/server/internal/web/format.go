@@ -14,8 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
-// maxNameBytes bounds a name or a label that comes from an exchange.
-const maxNameBytes = 200
+// MaxNameBytes bounds a name or a label that comes from an exchange.
+const MaxNameBytes = 200
 
 // formatClock formats a time in UTC, with the date unless it is today. app.js converts it to the user's time zone.
 func formatClock(timestamp table.Timestamp, now time.Time) string {
@@ -26,15 +26,16 @@ func formatClock(timestamp table.Timestamp, now time.Time) string {
 	return t.Format("2 Jan 15:04:05 UTC")
 }
 
-// formatDuration formats milliseconds for display, or returns "" for nil.
-func formatDuration(milliseconds *int64) string {
+// FormatDuration formats milliseconds for display, or returns "" for nil.
+func FormatDuration(milliseconds *int64) string {
 	if milliseconds == nil {
 		return ""
 	}
 	return format.Milliseconds(*milliseconds)
 }
 
-func formatExchangeTokens(x *table.Exchange) string {
+// FormatExchangeTokens formats the known token counts, as in "12 in, 30 out".
+func FormatExchangeTokens(x *table.Exchange) string {
 	var counts []string
 	if x.InputTokens != nil {
 		counts = append(counts, format.Count(*x.InputTokens)+" in")
@@ -45,37 +46,39 @@ func formatExchangeTokens(x *table.Exchange) string {
 	return strings.Join(counts, ", ")
 }
 
-// statusBadge shows whether an exchange succeeded. Class is a CSS class.
-type statusBadge struct {
+// StatusBadge shows whether an exchange succeeded. Class is a CSS class.
+type StatusBadge struct {
 	Class, Label, Title string
 }
 
-func newStatusBadge(x *table.Exchange) statusBadge {
+// NewStatusBadge returns the badge for an exchange.
+func NewStatusBadge(x *table.Exchange) StatusBadge {
 	code := strconv.FormatInt(x.Status, 10)
 	switch {
 	case x.Unsplit != "" && !x.HasFailed():
-		return statusBadge{Class: "warning", Label: "unsplit", Title: "Messages were not logged one by one"}
+		return StatusBadge{Class: "warning", Label: "unsplit", Title: "Messages were not logged one by one"}
 	case x.Failed == nil:
-		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
+		return StatusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
 	case x.IsCancelled():
-		return statusBadge{Class: "warning", Label: "cancelled", Title: "The client left before the response had ended"}
+		return StatusBadge{Class: "warning", Label: "cancelled", Title: "The client left before the response had ended"}
 	case x.HasFailed() && x.GRPCError() != "":
-		return statusBadge{Class: "error", Label: x.GRPCError(), Title: "Failed"}
+		return StatusBadge{Class: "error", Label: x.GRPCError(), Title: "Failed"}
 	case x.HasFailed() && x.Status == 0:
-		return statusBadge{Class: "error", Label: "failed", Title: "The model did not respond"}
+		return StatusBadge{Class: "error", Label: "failed", Title: "The model did not respond"}
 	case x.HasFailed() && x.Status < 300:
-		return statusBadge{Class: "error", Label: code + " broken", Title: "The response is incomplete or has an error"}
+		return StatusBadge{Class: "error", Label: code + " broken", Title: "The response is incomplete or has an error"}
 	case x.HasFailed():
-		return statusBadge{Class: "error", Label: code, Title: "Failed"}
+		return StatusBadge{Class: "error", Label: code, Title: "Failed"}
 	case x.IsRedirect():
-		return statusBadge{Class: "warning", Label: code, Title: "Redirected"}
+		return StatusBadge{Class: "warning", Label: code, Title: "Redirected"}
 	case x.Status == 0:
-		return statusBadge{Class: "success", Label: "ok", Title: "Succeeded"}
+		return StatusBadge{Class: "success", Label: "ok", Title: "Succeeded"}
 	default:
-		return statusBadge{Class: "success", Label: code, Title: "Succeeded"}
+		return StatusBadge{Class: "success", Label: code, Title: "Succeeded"}
 	}
 }
 
-func formatInstant(t time.Time) string {
+// FormatInstant formats a time for a URL parameter or a command.
+func FormatInstant(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }

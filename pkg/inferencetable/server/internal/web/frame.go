@@ -22,11 +22,11 @@ type tab struct {
 }
 
 var tabs = []tab{
-	{label: "Models", path: modelsPath},
+	{label: "Models", path: ModelsPath},
 	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}, sharesFilter: true},
-	{label: "Usage", path: usagePath, sharesFilter: true},
-	{label: "Features", path: featuresPath},
-	{label: "Replays", path: replaysPath, sections: []string{"replay", "compare"}, isOperatorOnly: true},
+	{label: "Usage", path: UsagePath, sharesFilter: true},
+	{label: "Features", path: FeaturesPath},
+	{label: "Replays", path: ReplaysPath, sections: []string{"replay", "compare"}, isOperatorOnly: true},
 }
 
 // findTab returns the tab that a path belongs to. The default is the tab of the request list.
@@ -58,15 +58,15 @@ type tabLink struct {
 	Current string
 }
 
-func (s *Server) newFrame(r *request, title string) frameView {
-	rangeOnly := r.filter.withoutConditions()
-	shared := urlFilter{period: r.filter.period, parameters: r.filter.parameters}
+func (s *Server) newFrame(r *Request, title string) frameView {
+	rangeOnly := r.Filter.WithoutConditions()
+	shared := Filter{Period: r.Filter.Period, Parameters: r.Filter.Parameters}
 	current := findTab(r.URL.Path)
-	frame := frameView{Title: title, HomeURL: rangeOnly.url("/"), Picker: newRangePicker(r.filter, r.now)}
+	frame := frameView{Title: title, HomeURL: rangeOnly.URL("/"), Picker: newRangePicker(r.Filter, r.Now)}
 	for _, entry := range tabs {
-		view := tabLink{Label: entry.label, URL: rangeOnly.url(entry.path)}
+		view := tabLink{Label: entry.label, URL: rangeOnly.URL(entry.path)}
 		if current.sharesFilter && entry.sharesFilter {
-			view.URL = shared.url(entry.path, sortParameter, "")
+			view.URL = shared.URL(entry.path, SortParameter, "")
 		}
 		switch entry.path {
 		case r.URL.Path:
@@ -81,19 +81,19 @@ func (s *Server) newFrame(r *request, title string) frameView {
 	return frame
 }
 
-// renderPage renders a full page: the shared header, the named template with view, and the footer.
-func (s *Server) renderPage(w http.ResponseWriter, r *request, status int, title, templateName string, view any) {
-	s.beginPage(w, r, status, title)
-	s.write(w, templateName, view)
-	s.endPage(w, r)
+// RenderPage renders a full page: the shared header, the named template with view, and the footer.
+func (s *Server) RenderPage(w http.ResponseWriter, r *Request, status int, title, templateName string, view any) {
+	s.BeginPage(w, r, status, title)
+	s.Write(w, templateName, view)
+	s.EndPage(w, r)
 }
 
-// beginPage writes the status and the shared header of a page that is rendered in parts.
-func (s *Server) beginPage(w http.ResponseWriter, r *request, status int, title string) {
-	s.render(w, status, "header", s.newFrame(r, title))
+// BeginPage writes the status and the shared header of a page that is rendered in parts.
+func (s *Server) BeginPage(w http.ResponseWriter, r *Request, status int, title string) {
+	s.Render(w, status, "header", s.newFrame(r, title))
 }
 
-// endPage writes the footer of a page that is rendered in parts.
-func (s *Server) endPage(w http.ResponseWriter, r *request) {
-	s.write(w, "footer", footerView{Groups: r.groups, Teams: r.teams})
+// EndPage writes the footer of a page that is rendered in parts.
+func (s *Server) EndPage(w http.ResponseWriter, r *Request) {
+	s.Write(w, "footer", footerView{Groups: r.Groups, Teams: r.Teams})
 }

@@ -45,7 +45,7 @@ const (
 	scoreMenusTimeout = 3 * time.Second
 )
 
-// asOfParameter and beforeParameter set the pagination fields AsOf and Before of a [table.ConversationQuery].
+// asOfParameter and BeforeParameter set the pagination fields AsOf and Before of a [table.ConversationQuery].
 // While the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
 const asOfParameter = "_as_of"
 
@@ -58,7 +58,7 @@ type listView struct {
 	IsByCost, HasPrices bool
 	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
 	EmptyMessage string
-	Unreadable   unreadableView
+	Unreadable   UnreadableView
 	// SummedSince is the time before which turns are left out of each conversation's totals, or zero if none are.
 	SummedSince time.Time
 
@@ -75,9 +75,9 @@ type listView struct {
 	// Since is the start of the range as an absolute time.
 	Since string
 	// Losses links to the missing events of the time range. It is hidden if its label is empty.
-	Losses link
+	Losses Link
 	// LostBodies links to the requests whose bodies were lost. The team UI shows it instead of Losses.
-	LostBodies []link
+	LostBodies []Link
 }
 
 // listRow is a conversation, or a single exchange.
@@ -98,16 +98,16 @@ type listRow struct {
 	Tokens, TokenParts string
 	Cost               string
 	// Service, Models and Tags are links that narrow the filter. In Models, the latest exchange's model comes first.
-	Service      link
-	Models, Tags []link
+	Service      Link
+	Models, Tags []Link
 	Scores       rowScores
 	Match        rowMatch
 }
 
-func (s *queryPages) handleList(w http.ResponseWriter, r *request) error {
-	isPaused := r.URL.Query().Has(pausedParameter)
-	if isPaused && r.filter.Until.IsZero() && r.filter.Since.Before(r.now) {
-		http.Redirect(w, r.Request, s.externalURL(pausedURL(r)), http.StatusSeeOther)
+func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
+	isPaused := r.URL.Query().Has(PausedParameter)
+	if isPaused && r.Filter.Until.IsZero() && r.Filter.Since.Before(r.Now) {
+		http.Redirect(w, r.Request, s.ExternalURL(PausedURL(r)), http.StatusSeeOther)
 		return nil
 	}
 
@@ -127,10 +127,10 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *request) error {
 	)
 	hits := make(listHits)
 	switch {
-	case r.filter.sort == costSort:
+	case r.Filter.Sort == CostSort:
 		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
 		page, err = hits.readPage(s.searchMostExpensive(r.Context(), endingAt(*r, asOf), columns), math.MaxInt)
-	case r.filter.isSorted():
+	case r.Filter.IsSorted():
 		page, sortedNext, err = querySortedList(endingAt(*r, asOf), hits)
 	default:
 		if query, err = parseListQuery(r, asOf); err == nil {
@@ -145,27 +145,27 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
-	view := newListView(r.filter, query, page, isPaused)
-	view.IsPaused = isPaused && !r.URL.Query().Has(beforeParameter)
+	view := newListView(r.Filter, query, page, isPaused)
+	view.IsPaused = isPaused && !r.URL.Query().Has(BeforeParameter)
 	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
-		view.Rows[i].showHit(r.filter, hits[row.Latest])
+		view.Rows[i].showHit(r.Filter, hits[row.Latest])
 		view.Rows[i].Cost = costs[i]
 		if totals[i].scores != nil {
-			view.Rows[i].Scores = newConversationScores(r.filter, row.Latest.ConversationID, totals[i].scores)
+			view.Rows[i].Scores = newConversationScores(r.Filter, row.Latest.ConversationID, totals[i].scores)
 		}
 	}
 	view.Form = newListForm(r, page.Conversations)
-	view.AsOf, view.Since = formatKey(asOf), r.filter.fixedSince()
+	view.AsOf, view.Since = formatKey(asOf), r.Filter.FixedSince()
 	view.Download = newDownloadMenu(r)
 	pinned := pinnedRange(r, asOf)
 	if !view.IsLive { // The links of a live list outlast its rows, so app.js pins them.
-		view.Download, view.TotalURL = newDownloadMenu(r, pinned...), r.filter.url("/total", pinned...)
+		view.Download, view.TotalURL = newDownloadMenu(r, pinned...), r.Filter.URL("/total", pinned...)
 	}
 	view.HasPrices = s.prices != nil
 	if next := cmp.Or(sortedNext, formatKey(page.Next)); next != "" {
-		position := append(r.filter.laterPageParameters(), beforeParameter, next)
-		view.OlderURL = r.filter.url("/", append(pinned, position...)...)
+		position := append(r.Filter.LaterPageParameters(), BeforeParameter, next)
+		view.OlderURL = r.Filter.URL("/", append(pinned, position...)...)
 	}
 	if len(page.Conversations) == 0 {
 		view.EmptyMessage = explainEmptyList(r)
@@ -178,11 +178,11 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *request) error {
 	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		s.addLosses(&view, r)
 	}
-	view.CompareURL = r.filter.url(comparePath)
+	view.CompareURL = r.Filter.URL(ComparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)
 
 	readlog.AddList(recorded, page.Conversations)
-	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
+	s.RenderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
 }
 
@@ -193,9 +193,9 @@ func (s *queryPages) pollIntervalMS(start time.Time) int64 {
 
 // sumTurns returns the totals of each row. It reads a conversation's turns again, for their scores, and because its
 // token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
-func (s *queryPages) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, error) {
+func (s *queryPages) sumTurns(r *Request, rows []table.Conversation) ([]*turnSum, error) {
 	totals := make([]*turnSum, len(rows))
-	filter := r.filter.With(table.ConversationIDColumn.Name, "")
+	filter := r.Filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
 	rowsByID := make(map[string]int)
 	for i, row := range rows {
@@ -210,7 +210,7 @@ func (s *queryPages) sumTurns(r *request, rows []table.Conversation) ([]*turnSum
 	if len(rowsByID) > 0 {
 		filter.Where[table.ConversationIDColumn.Name] = slices.Collect(maps.Keys(rowsByID))
 		filter.Since, filter.Until = since.Time(), (rows[0].Latest.Time + 1).Time()
-		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true})
+		turns := r.Querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true})
 		for x, err := range table.SkipUnreadable(turns, nil) {
 			if err != nil {
 				return nil, err
@@ -252,10 +252,10 @@ func atLeast(isLowerBound bool) string {
 	return ""
 }
 
-func parseListQuery(r *request, asOf *table.Key) (table.ConversationQuery, error) {
-	before, err := r.keyParameter(beforeParameter)
+func parseListQuery(r *Request, asOf *table.Key) (table.ConversationQuery, error) {
+	before, err := r.KeyParameter(BeforeParameter)
 	query := table.ConversationQuery{
-		Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
+		Filter: r.Filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
 	}
 	return query, err
 }
@@ -265,9 +265,9 @@ func listsExchanges(filter table.Filter) bool {
 	return filter.HasWords() || filter.Only("session_id") != "" || filter.Only(table.ConversationIDColumn.Name) != ""
 }
 
-func queryList(r *request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
+func queryList(r *Request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
 	if !listsExchanges(query.Filter) {
-		return r.querier.Conversations(r.Context(), query)
+		return r.Querier.Conversations(r.Context(), query)
 	}
 
 	cursor := query.Before
@@ -279,7 +279,7 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 	if cursor != nil {
 		selection.After = &table.Position{Key: *cursor}
 	}
-	return hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: selection}), query.Limit)
+	return hits.readPage(r.Querier.Search(r.Context(), table.SearchQuery{Query: selection}), query.Limit)
 }
 
 // withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
@@ -290,57 +290,57 @@ func withExcerpts(x *table.Exchange) *table.Exchange {
 }
 
 // countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
-func countAfter(r *request, key table.Key) (int, error) {
-	if r.filter.HasWords() {
-		query := table.Query{Filter: r.filter.Filter, OldestFirst: true, After: &table.Position{Key: key}}
-		return countHits(r.Context(), r.querier, query)
+func countAfter(r *Request, key table.Key) (int, error) {
+	if r.Filter.HasWords() {
+		query := table.Query{Filter: r.Filter.Filter, OldestFirst: true, After: &table.Position{Key: key}}
+		return countHits(r.Context(), r.Querier, query)
 	}
-	filter := r.filter.Filter
+	filter := r.Filter.Filter
 	if since := (key.Time + 1).Time(); since.After(filter.Since) {
 		filter.Since = since
 	}
-	count, err := table.Count(r.Context(), r.querier, filter)
+	count, err := table.Count(r.Context(), r.Querier, filter)
 	return count.Exchanges, err
 }
 
 // explainEmptyList returns a message that says why no request matches, or "" if the whole table is empty.
-func explainEmptyList(r *request) string {
+func explainEmptyList(r *Request) string {
 	isEmpty := func(filter table.Filter) bool {
-		_, err := table.First(r.Context(), r.querier, table.Query{Filter: filter, Projection: table.ShortColumns})
+		_, err := table.First(r.Context(), r.Querier, table.Query{Filter: filter, Projection: table.ShortColumns})
 		return errors.Is(err, table.ErrNotFound)
 	}
 	switch {
-	case r.filter.isEmpty() && isEmpty(table.Filter{}):
+	case r.Filter.IsEmpty() && isEmpty(table.Filter{}):
 		return ""
-	case r.filter.isEmpty():
+	case r.Filter.IsEmpty():
 		return "There are none in this time range."
-	case isEmpty(table.Filter{Since: r.filter.Since, Until: r.filter.Until}):
+	case isEmpty(table.Filter{Since: r.Filter.Since, Until: r.Filter.Until}):
 		return "This time range has no requests at all, whatever the filter."
 	default:
-		return strings.TrimSpace(r.filter.ExplainEmpty())
+		return strings.TrimSpace(r.Filter.ExplainEmpty())
 	}
 }
 
-func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
+func newListView(filter Filter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
 	view := listView{
-		URL:         filter.url("/"),
-		ToggleURL:   filter.latestURL(),
-		TotalURL:    filter.url("/total"),
-		Headers:     newSortHeaders(filter.forNewList()),
-		IsByCost:    filter.sort == costSort,
-		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
-		Unreadable:  newUnreadableView(page.Unreadable),
+		URL:         filter.URL("/"),
+		ToggleURL:   filter.LatestURL(),
+		TotalURL:    filter.URL("/total"),
+		Headers:     newSortHeaders(filter.ForNewList()),
+		IsByCost:    filter.Sort == CostSort,
+		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.IsSorted(),
+		Unreadable:  NewUnreadableView(page.Unreadable),
 		SummedSince: page.Since,
 	}
 	if view.IsLive {
-		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
-		view.TotalURL = filter.url("/total", liveParameter, "true")
+		view.ToggleURL = filter.URL("/", PausedParameter, PausedByDefault)
+		view.TotalURL = filter.URL("/total", liveParameter, "true")
 	}
 	for _, conversation := range page.Conversations {
 		view.Rows = append(view.Rows, newListRow(filter, conversation))
 	}
 	tokensBy := chooseTokensBy(chartableAttributes(filter.Filter, page.Conversations))
-	view.ChartsURL = filter.url("/charts", tokensByParameter, tokensBy)
+	view.ChartsURL = filter.URL("/charts", tokensByParameter, tokensBy)
 	return view
 }
 
@@ -362,50 +362,50 @@ func commonAttributes(rows []table.Conversation) []string {
 
 // newListForm builds menus for the attributes of the listed rows, and for the scores of the whole time range, because
 // the listed rows may all be unscored.
-func newListForm(r *request, rows []table.Conversation) filterForm {
+func newListForm(r *Request, rows []table.Conversation) filterForm {
 	var scoreFields []string
 	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		ctx, cancel := context.WithTimeout(r.Context(), scoreMenusTimeout)
 		defer cancel()
 		// Ignore errors: without the menus, users can still filter by clicking a score in a row.
-		names, _ := table.ScoreNames(ctx, r.querier, table.Filter{Since: r.filter.Since, Until: r.filter.Until})
+		names, _ := table.ScoreNames(ctx, r.Querier, table.Filter{Since: r.Filter.Since, Until: r.Filter.Until})
 		for _, name := range names[:min(len(names), maxScoreMenus)] {
 			scoreFields = append(scoreFields, table.ScorePrefix+name)
 		}
 	}
-	form := newFilterForm(r.filter.forNewList(), commonAttributes(rows), scoreFields...)
-	form.Sort = r.filter.sort.String()
+	form := newFilterForm(r.Filter.ForNewList(), commonAttributes(rows), scoreFields...)
+	form.Sort = r.Filter.Sort.String()
 	return form
 }
 
-func newListRow(filter urlFilter, conversation table.Conversation) listRow {
+func newListRow(filter Filter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
-		URL:      filter.pageURL(exchangePath(latest.Key())),
+		URL:      filter.PageURL(ExchangePath(latest.Key())),
 		Latest:   latest,
 		Warning:  finishWarning(latest),
 		Omission: describeMissingBodies(latest),
-		Duration: formatDuration(latest.DurationMS),
-		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
+		Duration: FormatDuration(latest.DurationMS),
+		Service:  filter.Link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest.Metadata),
 		Scores:   newExchangeScores(filter, latest),
 	}
 	for i, model := range append([]string{latest.Model}, conversation.Models...) {
 		if model != "" && model != latest.Service && (i == 0 || model != latest.Model) {
-			row.Models = append(row.Models, filter.link(model, "model", model))
+			row.Models = append(row.Models, filter.Link(model, "model", model))
 		}
 	}
 	latest.Output = markup.WithoutBold(latest.Output)
 	latest.Path = table.Excerpt(latest.Path)
 	if conversation.Turns == 1 {
-		row.Summary = describeSortValue(filter.sort, latest)
+		row.Summary = describeSortValue(filter.Sort, latest)
 		if tokens := (table.Sort{By: table.TotalTokens}).Position(latest); tokens.HasValue {
-			row.Tokens, row.TokenParts = format.Count(tokens.Int), formatExchangeTokens(latest)
+			row.Tokens, row.TokenParts = format.Count(tokens.Int), FormatExchangeTokens(latest)
 		}
 		return row
 	}
 
-	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
+	row.URL = ConversationURL(filter, latest.ConversationID, latest.Time.Time())
 	// Fall back to the first input, because a request with server-side history may contain only tool results.
 	// A shortened request may have lost a newer question, though.
 	if latest.RequestOmitted != table.OmittedHistory {
@@ -419,7 +419,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		row.Tokens = atLeast(conversation.TurnsWithTokens < conversation.Turns) + format.Count(tokens)
 	}
 	row.Summary = strutil.Count(conversation.Turns, "request")
-	if !filter.isEmpty() {
+	if !filter.IsEmpty() {
 		row.Summary = strutil.Count(conversation.Turns, "matching request")
 	}
 	if conversation.Failures > 0 {
@@ -466,8 +466,8 @@ func describeMissingBodies(x *table.Exchange) string {
 }
 
 // newRowTags returns links that narrow the filter to metadata attributes.
-func newRowTags(filter urlFilter, values map[string]string) []link {
-	var tags []link
+func newRowTags(filter Filter, values map[string]string) []Link {
+	var tags []Link
 	attributes := listedAttributes(values)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), values[attribute]
@@ -479,7 +479,7 @@ func newRowTags(filter urlFilter, values map[string]string) []link {
 		if id := []rune(value); attribute == cloudevent.SessionID && len(id) > 2*sessionTagRunes {
 			label = prefix + "…" + string(id[len(id)-sessionTagRunes:])
 		}
-		tags = append(tags, filter.link(label, field, value))
+		tags = append(tags, filter.Link(label, field, value))
 	}
 	return tags
 }

@@ -53,14 +53,14 @@ var downloadFormats = []downloadFormat{
 
 // handleListDownload exports the listed requests as a file. It writes a temporary file first, so that a failure yields
 // an error page, and Content-Length lets the browser detect a broken download.
-func (s *queryPages) handleListDownload(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleListDownload(w http.ResponseWriter, r *Request) error {
 	i := slices.IndexFunc(downloadFormats, func(f downloadFormat) bool { return f.Name == r.PathValue("format") })
 	if i < 0 {
 		return fmt.Errorf("format %w", table.ErrNotFound)
 	}
 	chosen := downloadFormats[i]
 	// A list omits the rows that arrive while the user reads it, and so does its download.
-	asOf, err := r.keyParameter(asOfParameter)
+	asOf, err := r.KeyParameter(asOfParameter)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (s *queryPages) handleListDownload(w http.ResponseWriter, r *request) error
 	release := readlog.Hold(ctx)
 	summary, err := exporter.Write(ctx, chosen.Name, file, export.RowOptions{})
 	if err == nil {
-		err = checkDownload(summary, chosen, r.filter.Filter)
+		err = checkDownload(summary, chosen, r.Filter.Filter)
 	}
 	release(err == nil)
 	if err != nil {
@@ -107,12 +107,12 @@ func (s *queryPages) handleListDownload(w http.ResponseWriter, r *request) error
 	if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"
 	}
-	if limit := downloadLimit(r.filter); rows >= limit {
+	if limit := downloadLimit(r.Filter); rows >= limit {
 		name += "-first-" + strconv.Itoa(limit)
 	} else if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(rows)
 	}
-	setAttachment(w, "application/octet-stream", name+chosen.Extension)
+	SetAttachment(w, "application/octet-stream", name+chosen.Extension)
 	w.Header().Set("Sidenote-Placeholders", strconv.Itoa(summary.Placeholders)) // app.js shows it.
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	_, _ = io.Copy(w, io.NewSectionReader(file, 0, size))
@@ -121,48 +121,48 @@ func (s *queryPages) handleListDownload(w http.ResponseWriter, r *request) error
 
 // newExporter returns an exporter of the listed requests. For chats after a search, it adds the other turns of their
 // conversations.
-func (s *queryPages) newExporter(ctx context.Context, r *request, chosen downloadFormat) (*export.Exporter, error) {
-	exporter := &export.Exporter{Querier: r.querier, Filter: r.filter.Filter, Prices: s.prices}
-	conditions, hasSearch := withoutSearch(r.filter.Filter)
+func (s *queryPages) newExporter(ctx context.Context, r *Request, chosen downloadFormat) (*export.Exporter, error) {
+	exporter := &export.Exporter{Querier: r.Querier, Filter: r.Filter.Filter, Prices: s.prices}
+	conditions, hasSearch := withoutSearch(r.Filter.Filter)
 	if chosen.Name != "chats" || !hasSearch {
-		exporter.IsOnePerRequest = r.filter.sort == costSort
+		exporter.IsOnePerRequest = r.Filter.Sort == CostSort
 		exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] {
 			return s.selectDownload(ctx, r, query, chosen)
 		}
 		return exporter, nil
 	}
 
-	chats := &chatSelection{querier: r.querier, filter: conditions, limit: downloadLimit(r.filter)}
+	chats := &chatSelection{querier: r.Querier, filter: conditions, limit: downloadLimit(r.Filter)}
 	exporter.Filter, exporter.IsSelected = conditions, chats.has
 	exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] { return chats.read(ctx, query) }
-	matches := table.Query{Filter: r.filter.Filter, Projection: table.ShortColumns}
-	if r.filter.sort == costSort {
+	matches := table.Query{Filter: r.Filter.Filter, Projection: table.ShortColumns}
+	if r.Filter.Sort == CostSort {
 		return exporter, chats.find(ctx, table.Exchanges(s.searchMostExpensive(ctx, r, matches)))
 	}
 	// Unlike the list, include the turns that only resend the words: after a restart, they are another conversation.
-	matches.Sort, matches.Limit = r.filter.sort, chats.limit
-	return exporter, chats.find(ctx, r.querier.Select(ctx, matches))
+	matches.Sort, matches.Limit = r.Filter.Sort, chats.limit
+	return exporter, chats.find(ctx, r.Querier.Select(ctx, matches))
 }
 
 // selectDownload yields the listed requests for a download, up to its row limit, with the columns that query selects.
 func (s *queryPages) selectDownload(
-	ctx context.Context, r *request, query table.Query, chosen downloadFormat,
+	ctx context.Context, r *Request, query table.Query, chosen downloadFormat,
 ) iter.Seq2[*table.Exchange, error] {
-	if r.filter.sort == costSort {
+	if r.Filter.Sort == CostSort {
 		return table.Exchanges(s.searchMostExpensive(ctx, r, query))
 	}
-	query.Sort, query.OldestFirst, query.Limit = r.filter.sort, false, maxDownloadRows
+	query.Sort, query.OldestFirst, query.Limit = r.Filter.Sort, false, maxDownloadRows
 	// The format "chats" merges the turns of a conversation, which needs newest-first order. Keep the user's sort order
 	// only if the matches may exceed maxDownloadRows, because the order then decides which rows are exported.
 	if chosen.Name != "chats" {
-		return selectListed(ctx, r.querier, query)
+		return SelectListed(ctx, r.Querier, query)
 	}
-	if r.filter.isSorted() {
-		if total, err := table.Count(ctx, r.querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
+	if r.Filter.IsSorted() {
+		if total, err := table.Count(ctx, r.Querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
 			query.Sort = table.Sort{}
 		}
 	}
-	return r.querier.Select(ctx, query)
+	return r.Querier.Select(ctx, query)
 }
 
 // limitBytes passes rows through, but yields an error once the bytes read plus the size of file exceed maxExportBytes.
@@ -199,8 +199,8 @@ func checkDownload(summary *export.Summary, chosen downloadFormat, filter table.
 }
 
 // downloadLimit returns the maximum number of requests in a download.
-func downloadLimit(filter urlFilter) int {
-	if filter.sort == costSort {
+func downloadLimit(filter Filter) int {
+	if filter.Sort == CostSort {
 		return mostExpensiveRows
 	}
 	return maxDownloadRows
@@ -222,10 +222,10 @@ type downloadOption struct {
 }
 
 // newDownloadMenu returns the menu. fixed has the pairs of URL parameters that fix the rows of the list.
-func newDownloadMenu(r *request, fixed ...string) downloadMenu {
-	menu := downloadMenu{MaxRows: downloadLimit(r.filter), Command: filterCommand(r, "find") + " -o csv > requests.csv"}
+func newDownloadMenu(r *Request, fixed ...string) downloadMenu {
+	menu := downloadMenu{MaxRows: downloadLimit(r.Filter), Command: FilterCommand(r, "find") + " -o csv > requests.csv"}
 	for _, choice := range downloadFormats {
-		menu.Options = append(menu.Options, downloadOption{choice, r.filter.url("/download/"+choice.Name, fixed...)})
+		menu.Options = append(menu.Options, downloadOption{choice, r.Filter.URL("/download/"+choice.Name, fixed...)})
 	}
 	menu.Default = menu.Options[0]
 	return menu

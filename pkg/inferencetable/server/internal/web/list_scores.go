@@ -60,43 +60,43 @@ func compareScoreValues(a, b string) int {
 }
 
 // tags returns links that narrow the filter to each value.
-func (s scoreRanges) tags(filter urlFilter) []scoreTag {
+func (s scoreRanges) tags(filter Filter) []scoreTag {
 	var tags []scoreTag
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		values := s[name]
 		for _, value := range slices.Compact(values[:]) {
-			tag := filter.link(strutil.TruncateRunes(value, maxScoreLabelRunes), table.ScorePrefix+name, value)
+			tag := filter.Link(strutil.TruncateRunes(value, maxScoreLabelRunes), table.ScorePrefix+name, value)
 			tags = append(tags, scoreTag{Name: name, Value: tag.Label, URL: tag.URL})
 		}
 	}
 	return tags
 }
 
-func newExchangeScores(filter urlFilter, x *table.Exchange) rowScores {
+func newExchangeScores(filter Filter, x *table.Exchange) rowScores {
 	ranges := make(scoreRanges)
 	ranges.add(x)
 	return rowScores{ID: "scores-" + x.Key().String(), Tags: ranges.tags(filter)}
 }
 
-func newConversationScores(filter urlFilter, id string, ranges scoreRanges) rowScores {
+func newConversationScores(filter Filter, id string, ranges scoreRanges) rowScores {
 	return rowScores{ID: "conversation-scores-" + id, Tags: ranges.tags(filter)}
 }
 
 // readRowScores returns the scores for the row of x, and for the row of its conversation. It omits the latter if that
 // cannot be read, because the thumb is saved already.
-func readRowScores(r *request, x *table.Exchange) []rowScores {
-	rows := []rowScores{newExchangeScores(r.filter, x)}
-	if x.ConversationID == "" || listsExchanges(r.filter.Filter) {
+func readRowScores(r *Request, x *table.Exchange) []rowScores {
+	rows := []rowScores{newExchangeScores(r.Filter, x)}
+	if x.ConversationID == "" || listsExchanges(r.Filter.Filter) {
 		return rows
 	}
 	ranges := make(scoreRanges)
-	filter := r.filter.With(table.ConversationIDColumn.Name, x.ConversationID)
+	filter := r.Filter.With(table.ConversationIDColumn.Name, x.ConversationID)
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
-	for turn, err := range r.querier.Select(r.Context(), query) {
+	for turn, err := range r.Querier.Select(r.Context(), query) {
 		if err != nil {
 			return rows
 		}
 		ranges.add(turn)
 	}
-	return append(rows, newConversationScores(r.filter, x.ConversationID, ranges))
+	return append(rows, newConversationScores(r.Filter, x.ConversationID, ranges))
 }

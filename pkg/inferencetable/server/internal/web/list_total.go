@@ -42,21 +42,21 @@ const liveParameter, livePoll = "_live", "poll"
 // maxResentCheck bounds the matches among which the resent turns are counted, because that reads their bodies.
 const maxResentCheck = 1000
 
-func (s *queryPages) handleTotal(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
 	start := s.Now()
 	query := table.AggregateQuery{
-		Filter: r.filter.Filter, GroupBy: []string{table.InferenceStatusColumn.Name}, IsWeighted: true,
+		Filter: r.Filter.Filter, GroupBy: []string{table.InferenceStatusColumn.Name}, IsWeighted: true,
 	}
-	ctx, cancel, err := r.chooseEngine(&query.Filter, aggregationTimeout)
+	ctx, cancel, err := r.ChooseEngine(&query.Filter, aggregationTimeout)
 	defer cancel()
 	var result table.Aggregation
 	if err == nil {
-		result, err = r.querier.Aggregate(ctx, query)
+		result, err = r.Querier.Aggregate(ctx, query)
 	}
 
-	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: completeUntil(result)}
+	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: CompleteUntil(result)}
 	if err == nil {
-		view.Unsearched, err = table.DescribeUnsearched(ctx, r.querier, query.Filter)
+		view.Unsearched, err = table.DescribeUnsearched(ctx, r.Querier, query.Filter)
 	}
 	for _, group := range result.Groups {
 		view.Stored += group.Exchanges
@@ -66,28 +66,28 @@ func (s *queryPages) handleTotal(w http.ResponseWriter, r *request) error {
 			view.Weighted += int(group.Weight)
 		}
 	}
-	if err == nil && r.filter.HasWords() && r.filter.sort != costSort {
+	if err == nil && r.Filter.HasWords() && r.Filter.Sort != CostSort {
 		if view.MayHaveResent = view.Stored > maxResentCheck; !view.MayHaveResent {
 			var hits int
-			hits, err = countHits(ctx, r.querier, table.Query{Filter: query.Filter})
+			hits, err = countHits(ctx, r.Querier, table.Query{Filter: query.Filter})
 			view.Resent = max(view.Stored-hits, 0)
 		}
 	}
 	if err != nil {
-		view.Error = s.fragmentError(err)
+		view.Error = s.FragmentError(err)
 	}
 	view.IsSampled = view.Weighted != view.Stored-view.Auxiliary
-	view.ExceedsDownload = view.Stored > maxDownloadRows && r.filter.sort != costSort
+	view.ExceedsDownload = view.Stored > maxDownloadRows && r.Filter.Sort != CostSort
 	if r.URL.Query().Has(liveParameter) && view.CompleteUntil.IsZero() {
-		view.PollURL, view.PollIntervalMS = r.filter.url("/total", liveParameter, livePoll), s.pollIntervalMS(start)
+		view.PollURL, view.PollIntervalMS = r.Filter.URL("/total", liveParameter, livePoll), s.pollIntervalMS(start)
 	}
 	if r.URL.Query().Get(liveParameter) != livePoll {
 		view.Pseudonyms = s.describeMissingKeys(r, query.Filter)
 	}
-	s.render(w, http.StatusOK, "total", view)
+	s.Render(w, http.StatusOK, "total", view)
 	return nil
 }
 
-func (s *queryPages) describeMissingKeys(r *request, filter table.Filter) string {
-	return erasure.Table{Querier: r.querier, TeamBy: s.teamBy}.DescribeMissingKeys(r.Context(), filter)
+func (s *queryPages) describeMissingKeys(r *Request, filter table.Filter) string {
+	return erasure.Table{Querier: r.Querier, TeamBy: s.teamBy}.DescribeMissingKeys(r.Context(), filter)
 }

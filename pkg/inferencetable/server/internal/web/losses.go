@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-const lossesPath = modelsPath + "/losses"
+const lossesPath = ModelsPath + "/losses"
 
 type lossesView struct {
 	Now time.Time
@@ -32,9 +32,9 @@ type lossesView struct {
 	ModelsURL, AllTimeURL string
 }
 
-func (s *operatorPages) handleLosses(w http.ResponseWriter, r *request) error {
-	r.filter.page = lossesPath
-	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
+func (s *operatorPages) handleLosses(w http.ResponseWriter, r *Request) error {
+	r.Filter.Page = lossesPath
+	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.Filter.Filter)
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
@@ -42,37 +42,37 @@ func (s *operatorPages) handleLosses(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("list removals: %w", err)
 	}
-	s.renderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
+	s.RenderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
 		Now:          s.Now().UTC(),
 		CountedUntil: usage.CountedUntil(summaries).UTC(),
-		Service:      r.filter.parameters.Get("service"),
+		Service:      r.Filter.Parameters.Get("service"),
 		Summaries:    summaries,
-		VolumeDays:   removals.Between(r.filter.Since, r.filter.Until)[table.RemovedWithVolume],
-		ModelsURL:    r.filter.withoutConditions().url(modelsPath),
-		AllTimeURL:   r.filter.allTimeURL(),
+		VolumeDays:   removals.Between(r.Filter.Since, r.Filter.Until)[table.RemovedWithVolume],
+		ModelsURL:    r.Filter.WithoutConditions().URL(ModelsPath),
+		AllTimeURL:   r.Filter.AllTimeURL(),
 	})
 	return nil
 }
 
 // lossesLink returns a link to the "Missing events" page. Its label summarizes the range's losses, and may be empty.
-func (s *operatorPages) lossesLink(r *request) link {
+func (s *operatorPages) lossesLink(r *Request) Link {
 	const layout = "2 Jan"
 
-	result := link{URL: r.filter.url(lossesPath)}
-	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
+	result := Link{URL: r.Filter.URL(lossesPath)}
+	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.Filter.Filter)
 	if err != nil {
-		s.logError(fmt.Errorf("check completeness: %w", err))
+		s.LogError(fmt.Errorf("check completeness: %w", err))
 		result.Label = "Whether events are missing is unknown"
 		return result
 	}
 	// Completeness is tracked per day, so ProvenUntil can lie after the end of the page's range.
 	for i, summary := range summaries {
-		endsEarlier := !r.filter.Until.IsZero() && r.filter.Until.Before(summary.ProvenUntil)
+		endsEarlier := !r.Filter.Until.IsZero() && r.Filter.Until.Before(summary.ProvenUntil)
 		if endsEarlier && !summary.NeedsAttention() {
-			summaries[i].ProvenUntil = r.filter.Until
+			summaries[i].ProvenUntil = r.Filter.Until
 		}
 	}
-	result.Label = summarizeLosses(summaries, r.now.Location())
+	result.Label = summarizeLosses(summaries, r.Now.Location())
 	// Losses are counted per day, which can exceed the range, so the label names the affected days.
 	summaries = slices.DeleteFunc(summaries, func(c completeness.Summary) bool { return len(c.Findings()) == 0 })
 	switch last := len(summaries) - 1; {
@@ -87,28 +87,28 @@ func (s *operatorPages) lossesLink(r *request) link {
 
 // lostBodies returns links to the user's exchanges in the time range that have lost a body. It counts rows, because the
 // completeness summaries are not divided by team.
-func (s *queryPages) lostBodies(r *request) []link {
+func (s *queryPages) lostBodies(r *Request) []Link {
 	const maxReasons = 5
 
 	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
 	defer cancel()
-	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
+	period := table.Filter{Since: r.Filter.Since, Until: r.Filter.Until}
 
-	var links []link
+	var links []Link
 	for _, noun := range []string{"request", "response"} {
 		column := noun + "_omitted"
-		counts, err := table.CountBy(ctx, r.querier, period, column)
+		counts, err := table.CountBy(ctx, r.Querier, period, column)
 		if err != nil {
-			s.logError(fmt.Errorf("count lost bodies: %w", err))
+			s.LogError(fmt.Errorf("count lost bodies: %w", err))
 			return nil
 		}
 		lost := slices.DeleteFunc(counts.Groups, func(g table.Group) bool { return completeness.BodyLoss(g.Values[0]) == "" })
 		for _, group := range lost[:min(len(lost), maxReasons)] {
 			omitted := group.Values[0]
 			count := strutil.Count(group.Exchanges, noun)
-			links = append(links, link{
+			links = append(links, Link{
 				Label: fmt.Sprintf("%s without a body (%s)", count, completeness.BodyLoss(omitted)),
-				URL:   r.filter.withoutConditions().url("/", column, omitted),
+				URL:   r.Filter.WithoutConditions().URL("/", column, omitted),
 			})
 		}
 	}

@@ -47,17 +47,17 @@ type modelRow struct {
 	RequestsURL, FeaturesURL, RevisionsURL string
 	Drift                                  []driftLabel
 	// Annotations shows the service's annotations. Each links to all requests with that value, in any service.
-	Annotations []link
+	Annotations []Link
 	// Lines lists the service's components. It is empty for a service without requests.
 	Lines []modelLine
 	// Missing is the count of missing events, and Losses the most serious finding, if any.
-	Missing link
+	Missing Link
 	Losses  string
 }
 
 type modelLine struct {
 	Component                             string
-	Requests                              link
+	Requests                              Link
 	FailureRate, Cancelled, Latency, Cost measureCell
 	// EmptyBodies says how Requests treats the requests with an empty body. It is empty without any.
 	EmptyBodies string
@@ -66,18 +66,18 @@ type modelLine struct {
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
 	// Failing and Abandoned link to the failed and the cancelled requests of each outage: see [usage.Component.Failing].
-	Failing, Abandoned []link
+	Failing, Abandoned []Link
 }
 
-func (s *queryPages) handleModels(w http.ResponseWriter, r *request) error {
-	filter := r.filter.withoutConditions()
-	period := table.Filter{Since: r.filter.Since, Until: cmp.Or(r.filter.Until, r.now)}
-	ctx, cancel, err := r.chooseEngine(&period, usageTimeout)
+func (s *queryPages) handleModels(w http.ResponseWriter, r *Request) error {
+	filter := r.Filter.WithoutConditions()
+	period := table.Filter{Since: r.Filter.Since, Until: cmp.Or(r.Filter.Until, r.Now)}
+	ctx, cancel, err := r.ChooseEngine(&period, usageTimeout)
 	defer cancel()
 	if err != nil {
 		return err
 	}
-	services, report, err := usage.ListServices(ctx, r.querier, period, s.prices)
+	services, report, err := usage.ListServices(ctx, r.Querier, period, s.prices)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *queryPages) handleModels(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	analyses, err := s.findAnalyses(ctx, r.querier, report.Filter)
+	analyses, err := s.findAnalyses(ctx, r.Querier, report.Filter)
 	if err != nil {
 		return err
 	}
@@ -103,12 +103,12 @@ func (s *queryPages) handleModels(w http.ResponseWriter, r *request) error {
 		MaxFailureRate: format.Percent(usage.MaxFailureRate),
 		Warnings:       report.Warnings(),
 		EngineNote:     report.EngineNote(),
-		LossesURL:      filter.url(lossesPath),
-		AllTimeURL:     r.filter.allTimeURL(),
+		LossesURL:      filter.URL(lossesPath),
+		AllTimeURL:     r.Filter.AllTimeURL(),
 		CountedUntil:   report.CountedUntil(),
 	}
 	services = services[:min(len(services), maxModelRows)]
-	annotations, err := findAnnotations(ctx, r.querier, report.Filter, services)
+	annotations, err := findAnnotations(ctx, r.Querier, report.Filter, services)
 	if err != nil {
 		return err
 	}
@@ -120,35 +120,35 @@ func (s *queryPages) handleModels(w http.ResponseWriter, r *request) error {
 	}
 	cost := s.costMeasure(column...)
 	for _, service := range services {
-		row := newModelRow(filter, service, analyses, cost, steps, r.now.Location())
+		row := newModelRow(filter, service, analyses, cost, steps, r.Now.Location())
 		row.Annotations = newRowTags(filter, annotations[serviceKey{service.Namespace, service.Name}])
 		view.Rows = append(view.Rows, row)
 	}
-	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
+	s.RenderPage(w, r, http.StatusOK, "Models", "models.html", view)
 	return nil
 }
 
-func (s *queryPages) renderModelsError(w http.ResponseWriter, r *request, err error) {
-	s.renderPage(w, r, statusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
+func (s *queryPages) renderModelsError(w http.ResponseWriter, r *Request, err error) {
+	s.RenderPage(w, r, StatusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
 }
 
 func newModelRow(
-	filter urlFilter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
+	filter Filter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
 	steps []table.Timestamp, zone *time.Location,
 ) modelRow {
 	requests := filter.withGroup("namespace", service.Namespace).withGroup("service", service.Name)
-	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
+	filter.Options = filter.Query("namespace", service.Namespace, "service", service.Name)
 	row := modelRow{
 		Service:     service,
-		RequestsURL: requests.url("/"),
-		Missing:     link{Label: describeMissing(service.Summaries), URL: filter.url(lossesPath)},
+		RequestsURL: requests.URL("/"),
+		Missing:     Link{Label: describeMissing(service.Summaries), URL: filter.URL(lossesPath)},
 	}
 	key := serviceKey{service.Namespace, service.Name}
 	if analyses.hasFeatures[key] {
-		row.FeaturesURL = filter.url(featuresPath)
+		row.FeaturesURL = filter.URL(FeaturesPath)
 	}
 	if analyses.hasRevisions[key] {
-		row.RevisionsURL = requests.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
+		row.RevisionsURL = requests.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
 	}
 	for _, check := range analyses.drifted[key] {
 		row.Drift = append(row.Drift, newDriftLabel(check))
@@ -157,7 +157,7 @@ func newModelRow(
 	case service.LastRequest == 0:
 		row.RequestsURL = row.Missing.URL
 	case service.IsSilent():
-		row.RequestsURL = requests.url("/", table.SinceParameter, allTime)
+		row.RequestsURL = requests.URL("/", table.SinceParameter, AllTime)
 	}
 	if service.HasLosses() {
 		row.Losses = summarizeLosses(service.Summaries, zone)
@@ -168,10 +168,10 @@ func newModelRow(
 			part = requests.withGroup("component", component.Name)
 			noun = strings.TrimSpace(component.Name + " request")
 		}
-		usageURL, emptyBodies := part.url(usagePath, measureParameter, usage.Requests.Name), ""
+		usageURL, emptyBodies := part.URL(UsagePath, measureParameter, usage.Requests.Name), ""
 		if component.HasOnlyEmptyBodies {
 			part, emptyBodies = part.withGroup("request_bytes", "0"), "with an empty body"
-			usageURL = part.url(usagePath, measureParameter, usage.Requests.Name)
+			usageURL = part.URL(UsagePath, measureParameter, usage.Requests.Name)
 		} else if component.EmptyBodies > 0 {
 			part = part.withGroup("request_bytes!", "0")
 			emptyBodies = "and " + usage.EmptyBodies.Describe(component.Totals) + " with an empty body"
@@ -179,7 +179,7 @@ func newModelRow(
 		line := modelLine{
 			EmptyBodies: emptyBodies,
 			Component:   component.Name,
-			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
+			Requests:    Link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
 			FailureRate: newMeasureCell(usage.FailureRate, component.Totals),
 			Cancelled:   newMeasureCell(usage.CancelledShare, component.Totals),
 			Latency:     newMeasureCell(usage.TailLatency, component.Totals),
@@ -191,7 +191,7 @@ func newModelRow(
 			failures = failures.withGroup("cancelled", "")
 		}
 		if component.Failures > 0 {
-			line.FailuresURL = failures.url("/")
+			line.FailuresURL = failures.URL("/")
 		}
 		for _, outage := range component.Failing() {
 			line.Failing = append(line.Failing, newOutageLink(failures, outage, noun))
@@ -206,29 +206,29 @@ func newModelRow(
 }
 
 // withGroup narrows the links of a filter to the requests in which a field has a value. The empty value is NULL.
-func (f urlFilter) withGroup(field, value string) urlFilter {
+func (f Filter) withGroup(field, value string) Filter {
 	if value == "" {
 		field, value = field+"!", table.AnyValue
 	}
-	f.options = f.query(field, value)
+	f.Options = f.Query(field, value)
 	return f
 }
 
 // newOutageLink returns a link to the requests that an outage affected, labeled like "3 of the last 4 requests". The
 // label includes no time, because readers would mistake it for the start of the outage.
-func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
+func newOutageLink(affected Filter, outage usage.Outage, noun string) Link {
 	examined := strutil.Count(outage.Examined, strings.TrimSpace(outage.Base+" "+noun))
 	if outage.IsEstimate {
 		examined = "~" + examined
 	}
-	if !outage.Start.After(affected.period.Since) {
-		return link{Label: format.Percent(outage.Share()) + " of " + examined, URL: affected.url("/")}
+	if !outage.Start.After(affected.Period.Since) {
+		return Link{Label: format.Percent(outage.Share()) + " of " + examined, URL: affected.URL("/")}
 	}
 	label := format.Count(outage.Affected) + " of the last " + examined
 	if outage.IsEstimate {
 		label = "About " + label
 	}
-	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
+	return Link{Label: label, URL: affected.URL("/", table.SinceParameter, FormatInstant(outage.Start))}
 }
 
 // describeMissing formats the number of missing events. It says "unknown" instead of 0 if a loss could go undetected.

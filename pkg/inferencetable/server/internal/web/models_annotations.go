@@ -125,7 +125,7 @@ func sampleAnnotations(
 	start, cursor := table.NewTimestamp(period.Since), table.NewTimestamp(period.Until)
 	if period.Engine == table.EngineTrino {
 		// The period is long enough to need Trino, but the queries below read the files directly. Read only its last day.
-		start = max(start, table.NewTimestamp(period.Until.Add(-day)))
+		start = max(start, table.NewTimestamp(period.Until.Add(-Day)))
 	}
 	for {
 		where, end := pendingServices(samples, cursor)

@@ -52,18 +52,18 @@ type operatorPages struct {
 
 // New returns the operator's UI, which shows all exchanges, replays and missing events, and can send requests again.
 func New(options Options) http.Handler {
-	server := newServer(siteOptions{
-		Authorize:  func(*http.Request) (viewer, error) { return viewer{querier: options.Store}, nil },
+	server := NewServer(siteOptions{
+		Authorize:  func(*http.Request) (Viewer, error) { return Viewer{Querier: options.Store}, nil },
 		IsOperator: true,
 		Notice:     options.Notice, Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
 	})
 
 	operator := &operatorPages{Server: server, store: options.Store, teamBy: options.TeamBy}
-	server.handle("GET "+lossesPath, operator.handleLosses)
-	server.handle("POST /exchange/{key}/thumb", operator.handleThumb)
+	server.Handle("GET "+lossesPath, operator.handleLosses)
+	server.Handle("POST /exchange/{key}/thumb", operator.handleThumb)
 
 	pages := &queryPages{Server: server, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
-	pages.addLosses = func(view *listView, r *request) { view.Losses = operator.lossesLink(r) }
+	pages.addLosses = func(view *listView, r *Request) { view.Losses = operator.lossesLink(r) }
 	pages.register()
 
 	registerReplay(server, options.Replays)

@@ -7,7 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 // api.
 //
 // Each resource has one file. A handler parses the request, calls the table, and renders a typed view with the template
-// of the same name. If it returns an error instead, [statusCode] chooses the status.
+// of the same name. If it returns an error instead, [StatusCode] chooses the status.
 //
 // There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
 // from [NewForTeams], is read-only. Only [operatorServer] holds the store, so the handlers of [Server] reach the table
@@ -33,12 +33,12 @@ type queryPages struct {
 	// drift returns the latest drift checks of all teams, so filter its result before showing it. It can be nil.
 	drift func() []monitor.Check
 	// addLosses adds links about lost data to the request list. The operator and teams see different ones.
-	addLosses func(*listView, *request)
+	addLosses func(*listView, *Request)
 }
 
 // register adds the routes that both UIs have.
 func (s *queryPages) register() {
-	s.addTemplates(assets, template.FuncMap{
+	s.AddTemplates(assets, template.FuncMap{
 		"cost":        s.formatCost,
 		"thumb":       thumbDirection,
 		"fieldLabel":  fieldLabel,
@@ -46,25 +46,25 @@ func (s *queryPages) register() {
 		"omission":    describeOmission,
 	})
 
-	s.handleRoute("GET "+modelsPath, route{handler: s.handleModels, renderInvalid: s.renderModelsError})
-	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
-	s.handle("GET /total", s.handleTotal)
-	s.handle("GET /download/{format}", s.handleListDownload)
-	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
-	s.handle("GET /charts", s.handleCharts)
+	s.HandleRoute("GET "+ModelsPath, Route{Handler: s.handleModels, RenderInvalid: s.renderModelsError})
+	s.HandleRoute("GET /{$}", Route{Handler: s.handleList, RenderInvalid: s.RenderFilterError})
+	s.Handle("GET /total", s.handleTotal)
+	s.Handle("GET /download/{format}", s.handleListDownload)
+	s.HandleRoute("GET /values/{field}", Route{Handler: s.handleValues, RenderInvalid: s.renderMenuError})
+	s.Handle("GET /charts", s.handleCharts)
 
-	s.handle("GET /exchange/{key}", s.handleExchange)
-	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
-	s.handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
-	s.handle("GET /conversation/{id}", s.handleConversation)
-	s.handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
-	s.handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
+	s.Handle("GET /exchange/{key}", s.handleExchange)
+	s.Handle("GET /exchange/{key}/{body}", handleBodyDownload)
+	s.Handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
+	s.Handle("GET /conversation/{id}", s.handleConversation)
+	s.Handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
+	s.Handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
 
-	s.handleRoute("GET "+usagePath,
-		route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
-	s.handleRoute("GET "+usagePath+"/values/{field}",
-		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
-	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
+	s.HandleRoute("GET "+UsagePath,
+		Route{Handler: withUsageFilter(s.handleUsage), RenderInvalid: s.RenderFilterError})
+	s.HandleRoute("GET "+UsagePath+"/values/{field}",
+		Route{Handler: withUsageFilter(s.handleValues), RenderInvalid: s.renderMenuError})
+	s.Handle("GET "+UsagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
 
 	registerDrift(s.Server, s.teamBy)
 }

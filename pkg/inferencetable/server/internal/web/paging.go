@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// formatKey is the inverse of keyParameter.
+// formatKey is the inverse of KeyParameter.
 func formatKey(key *table.Key) string {
 	if key == nil {
 		return ""
@@ -22,13 +22,13 @@ func formatKey(key *table.Key) string {
 
 // listAsOf returns the key of the latest exchange that the list may have, on any page and in its download, or nil for
 // an empty time range. It ignores the conditions, because a download can add exchanges that the list omits.
-func listAsOf(r *request) (*table.Key, error) {
-	asOf, err := r.keyParameter(asOfParameter)
+func listAsOf(r *Request) (*table.Key, error) {
+	asOf, err := r.KeyParameter(asOfParameter)
 	if asOf != nil || err != nil {
 		return asOf, err
 	}
-	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
-	rows := r.querier.Select(r.Context(), table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1})
+	period := table.Filter{Since: r.Filter.Since, Until: r.Filter.Until}
+	rows := r.Querier.Select(r.Context(), table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1})
 	for x, err := range table.SkipUnreadable(rows, nil) {
 		if err != nil {
 			return nil, err
@@ -39,20 +39,20 @@ func listAsOf(r *request) (*table.Key, error) {
 }
 
 // endingAt returns a copy of the request whose filter omits the exchanges after a key, which may be nil.
-func endingAt(r request, key *table.Key) *request {
-	if key != nil && (r.filter.Until.IsZero() || key.Time.Time().Before(r.filter.Until)) {
-		r.filter.Until = (key.Time + 1).Time()
+func endingAt(r Request, key *table.Key) *Request {
+	if key != nil && (r.Filter.Until.IsZero() || key.Time.Time().Before(r.Filter.Until)) {
+		r.Filter.Until = (key.Time + 1).Time()
 	}
 	return &r
 }
 
 // pinnedRange returns the URL parameters of a range that neither the clock nor a new request moves.
-func pinnedRange(r *request, asOf *table.Key) []string {
-	if asOf == nil || asOf.Time.Time().Before(r.filter.Since) {
+func pinnedRange(r *Request, asOf *table.Key) []string {
+	if asOf == nil || asOf.Time.Time().Before(r.Filter.Since) {
 		return nil // The list is empty.
 	}
-	until := endingAt(*r, asOf).filter.Until.In(r.now.Location()).Format(time.RFC3339Nano)
-	return []string{table.SinceParameter, r.filter.fixedSince(), table.UntilParameter, until}
+	until := endingAt(*r, asOf).Filter.Until.In(r.Now.Location()).Format(time.RFC3339Nano)
+	return []string{table.SinceParameter, r.Filter.FixedSince(), table.UntilParameter, until}
 }
 
 // maxPageOverflow bounds the extra rows of a full page. Rows that share the last key must stay on the page, because the

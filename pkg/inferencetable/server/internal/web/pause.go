@@ -14,25 +14,25 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// pausedParameter pauses the list. Once the range is fixed, its value is the parameter since to go back to, or
-// pausedByDefault if there was none.
+// PausedParameter pauses the list. Once the range is fixed, its value is the parameter since to go back to, or
+// PausedByDefault if there was none.
 const (
-	pausedParameter = "_paused"
-	pausedByDefault = "true"
+	PausedParameter = "_paused"
+	PausedByDefault = "true"
 )
 
-// pausedURL returns the list with both ends of its range fixed, so that a reload, the charts and a download cover the
+// PausedURL returns the list with both ends of its range fixed, so that a reload, the charts and a download cover the
 // same requests.
-func pausedURL(r *request) string {
-	until := r.now.Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
-	return r.filter.url("/", table.SinceParameter, r.filter.fixedSince(), table.UntilParameter, until,
-		pausedParameter, cmp.Or(r.filter.period.since, pausedByDefault))
+func PausedURL(r *Request) string {
+	until := r.Now.Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
+	return r.Filter.URL("/", table.SinceParameter, r.Filter.FixedSince(), table.UntilParameter, until,
+		PausedParameter, cmp.Or(r.Filter.Period.since, PausedByDefault))
 }
 
-// fixedSince returns the start of the range as a URL parameter that does not move with the clock.
-func (f urlFilter) fixedSince() string {
+// FixedSince returns the start of the range as a URL parameter that does not move with the clock.
+func (f Filter) FixedSince() string {
 	if f.Since.IsZero() {
-		return f.period.since
+		return f.Period.since
 	}
 	return f.Since.Truncate(time.Millisecond).Format(time.RFC3339Nano)
 }
@@ -41,30 +41,30 @@ func (f urlFilter) fixedSince() string {
 // The page itself has a fixed range, so that it continues the pages before it.
 const chosenRangeParameter = "_range"
 
-// laterPageParameters returns the pair of URL parameters by which a later page of the list finds its way back.
-func (f urlFilter) laterPageParameters() []string {
+// LaterPageParameters returns the pair of URL parameters by which a later page of the list finds its way back.
+func (f Filter) LaterPageParameters() []string {
 	if f.paused != "" {
-		return []string{pausedParameter, f.paused}
+		return []string{PausedParameter, f.paused}
 	}
-	return []string{chosenRangeParameter, cmp.Or(f.chosenRange, f.period.since+"/"+f.period.until)}
+	return []string{chosenRangeParameter, cmp.Or(f.chosenRange, f.Period.since+"/"+f.Period.until)}
 }
 
-// forNewList returns the filter for the links and forms that change its conditions or its order. They keep a pause, but
+// ForNewList returns the filter for the links and forms that change its conditions or its order. They keep a pause, but
 // not a range that was fixed only for a later page. Those that change the time range end the pause.
-func (f urlFilter) forNewList() urlFilter {
+func (f Filter) ForNewList() Filter {
 	if f.paused != "" {
-		f.options = url.Values{pausedParameter: {f.paused}}
+		f.Options = url.Values{PausedParameter: {f.paused}}
 	} else if f.chosenRange != "" {
-		f.period.since, f.period.until, _ = strings.Cut(f.chosenRange, "/")
+		f.Period.since, f.Period.until, _ = strings.Cut(f.chosenRange, "/")
 	}
 	return f
 }
 
-// latestURL returns the live list with the start that it had before a pause or a later page.
-func (f urlFilter) latestURL() string {
-	since := cmp.Or(f.paused, f.forNewList().period.since)
-	if since == pausedByDefault {
+// LatestURL returns the live list with the start that it had before a pause or a later page.
+func (f Filter) LatestURL() string {
+	since := cmp.Or(f.paused, f.ForNewList().Period.since)
+	if since == PausedByDefault {
 		since = ""
 	}
-	return f.url("/", table.SinceParameter, since, table.UntilParameter, "", sortParameter, "")
+	return f.URL("/", table.SinceParameter, since, table.UntilParameter, "", SortParameter, "")
 }

@@ -33,7 +33,7 @@ func traceURL(traceID string) string {
 	if traceID == "" {
 		return ""
 	}
-	return "/?" + url.Values{traceField: {traceID}, table.SinceParameter: {allTime}}.Encode()
+	return "/?" + url.Values{traceField: {traceID}, table.SinceParameter: {AllTime}}.Encode()
 }
 
 // relatedView is a request that shares a trace with what a page shows, or the whole conversation of a sub-agent.
@@ -44,13 +44,13 @@ type relatedView struct {
 	IsCurrent          bool
 }
 
-func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
+func newRelatedView(x *table.Exchange, filter Filter) relatedView {
 	label := cmp.Or(x.Model, x.Service, x.Path)
 	if method := x.Metadata[cloudevent.MCPMethod]; method != "" {
 		label = "MCP " + method
 	}
 	x = withExcerpts(x)
-	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.url(exchangePath(x.Key()))}
+	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.URL(ExchangePath(x.Key()))}
 }
 
 // filterAround selects the exchanges with field=value, from relatedMargin before first to relatedMargin after last.
@@ -86,7 +86,7 @@ func countTurnsUntil(turns []*turnView, at table.Timestamp) int {
 
 // addRelated puts the requests that share a trace with a turn, such as sub-agents' requests and MCP calls, after
 // the turn during which they began.
-func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter urlFilter) error {
+func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter Filter) error {
 	const maxTraces, maxRelated = 25, 500
 
 	var traceIDs []string
@@ -163,46 +163,46 @@ type contextView struct {
 
 	// Error says why some of the related requests could not be loaded.
 	Error      string
-	Unreadable unreadableView
+	Unreadable UnreadableView
 }
 
 // readContext loads the requests that are related to x. It reports errors in the view, so that the page still renders.
 // matchesResult says that a search word occurs in the tool results at the end of the request.
-func (s *queryPages) readContext(r *request, x *table.Exchange, matchesResult bool) contextView {
+func (s *queryPages) readContext(r *Request, x *table.Exchange, matchesResult bool) contextView {
 	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
 	defer cancel()
 
 	view := contextView{TraceURL: traceURL(x.TraceID)}
-	c := &conversationReader{querier: r.querier}
+	c := &conversationReader{querier: r.Querier}
 	var err error
 	if x.ConversationID != "" {
-		view.ConversationURL = conversationURL(r.filter, x.ConversationID, x.Time.Time())
+		view.ConversationURL = ConversationURL(r.Filter, x.ConversationID, x.Time.Time())
 		var opened *conversationReader
-		if opened, err = openConversationAround(ctx, r.querier, x.ConversationID, x.Time.Time()); err == nil {
+		if opened, err = openConversationAround(ctx, r.Querier, x.ConversationID, x.Time.Time()); err == nil {
 			c = opened
-			err = view.readNeighbours(ctx, c, x, r.filter, matchesResult)
+			err = view.readNeighbours(ctx, c, x, r.Filter, matchesResult)
 		}
 	}
 	if err == nil {
-		err = view.readHops(ctx, c, x, r.filter)
+		err = view.readHops(ctx, c, x, r.Filter)
 	}
 	if err == nil && x.TraceID != "" {
-		err = view.readTrace(ctx, c, x, r.filter)
+		err = view.readTrace(ctx, c, x, r.Filter)
 	}
 
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		view.Error = "Looking up the related requests took too long. Search for an ID in a short time range."
 	case err != nil:
-		s.logError(err)
+		s.LogError(err)
 		view.Error = "The related requests cannot be read: " + err.Error()
 	}
-	view.Unreadable = newUnreadableView(c.unreadable)
+	view.Unreadable = NewUnreadableView(c.unreadable)
 	return view
 }
 
 func (v *contextView) readNeighbours(
-	ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter, matchesResult bool,
+	ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter, matchesResult bool,
 ) error {
 	if c.totals.Turns == 1 {
 		return nil
@@ -215,7 +215,7 @@ func (v *contextView) readNeighbours(
 			previous = other
 			number++
 		} else if order > 0 {
-			v.NextURL = filter.url(exchangePath(other.Key()))
+			v.NextURL = filter.URL(ExchangePath(other.Key()))
 		}
 		return order <= 0
 	})
@@ -223,7 +223,7 @@ func (v *contextView) readNeighbours(
 		return err
 	}
 	if previous != nil {
-		v.PreviousURL = filter.url(exchangePath(previous.Key()))
+		v.PreviousURL = filter.URL(ExchangePath(previous.Key()))
 	}
 	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
 	v.Period = c.period
@@ -235,7 +235,7 @@ func (v *contextView) readNeighbours(
 	return nil
 }
 
-func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
+func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter) error {
 	const maxCandidates = 10
 
 	chains, err := hop.Finder{Querier: c.querier, Unreadable: &c.unreadable}.Find(ctx, []*table.Exchange{x})
@@ -258,7 +258,7 @@ func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *ta
 	return nil
 }
 
-func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
+func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter) error {
 	const maxBefore, maxRequests = 10, 21
 
 	query := relatedQuery(filterAround(traceField, x.TraceID, x.Time, x.Time))

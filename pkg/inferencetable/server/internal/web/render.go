@@ -20,29 +20,29 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// addTemplates adds the files templates/*.html, and any functions that they need. All templates share one namespace.
+// AddTemplates adds the files templates/*.html, and any functions that they need. All templates share one namespace.
 // Call it before the server handles a request.
-func (s *Server) addTemplates(files fs.FS, functions template.FuncMap) {
+func (s *Server) AddTemplates(files fs.FS, functions template.FuncMap) {
 	s.templateFiles = append(s.templateFiles, files)
 	maps.Copy(s.functions, functions)
 }
 
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
-		"url":         s.externalURL,
+		"url":         s.ExternalURL,
 		"isOperator":  s.IsOperator,
 		"notice":      func() string { return s.options.Notice },
 		"refusal":     s.explainRefusal,
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.Now()) },
-		"duration":    formatDuration,
+		"duration":    FormatDuration,
 		"previewEnds": strutil.PreviewEnds,
 		"size":        format.Bytes[int64],
 		"number":      format.Count[int],
 		"number64":    format.Count[int64],
-		"tokens":      formatExchangeTokens,
+		"tokens":      FormatExchangeTokens,
 		"score":       table.FormatScoreValue,
 		"count":       strutil.Count[int],
-		"status":      newStatusBadge,
+		"status":      NewStatusBadge,
 		"unsplit":     table.ExplainUnsplit,
 		"isShortened": table.IsShortened,
 		"bodyLoss":    completeness.BodyLoss,
@@ -58,18 +58,18 @@ func (s *Server) parseTemplates() *template.Template {
 	return templates
 }
 
-// render writes a view. It does not buffer, because that would hold a large page in memory twice.
-func (s *Server) render(w http.ResponseWriter, status int, templateName string, view any) {
+// Render writes a view. It does not buffer, because that would hold a large page in memory twice.
+func (s *Server) Render(w http.ResponseWriter, status int, templateName string, view any) {
 	if status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", admission.RetryAfter)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	s.write(w, templateName, view)
+	s.Write(w, templateName, view)
 }
 
-// write continues a response that render has begun.
-func (s *Server) write(w http.ResponseWriter, templateName string, view any) {
+// Write continues a response that render has begun.
+func (s *Server) Write(w http.ResponseWriter, templateName string, view any) {
 	if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.Logger().Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
 	}

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// outcomeField is the column, and the URL parameter, that selects the results which a replay's page lists.
-	outcomeField = "outcome"
+	// OutcomeField is the column, and the URL parameter, that selects the results which a replay's page lists.
+	OutcomeField = "outcome"
 	// afterResultParameter is the key of the last result on the previous page.
 	afterResultParameter = "_after"
 
@@ -35,12 +35,14 @@ const (
 	excerptDiffTime = 50 * time.Millisecond
 )
 
-func replayPath(name string) string {
+// ReplayPath returns the path of the page of a replay.
+func ReplayPath(name string) string {
 	return "/replay/" + url.PathEscape(name)
 }
 
-func replayResultPath(name string, key table.Key) string {
-	return replayPath(name) + "/" + url.PathEscape(key.String())
+// ReplayResultPath returns the path of the page of one result.
+func ReplayResultPath(name string, key table.Key) string {
+	return ReplayPath(name) + "/" + url.PathEscape(key.String())
 }
 
 type replaysView struct {
@@ -58,28 +60,28 @@ type replaysEntry struct {
 	PageURL string
 }
 
-func (s *replayPages) handleReplays(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplays(w http.ResponseWriter, r *Request) error {
 	replays := s.replays.List()
-	if before := r.URL.Query().Get(beforeParameter); before != "" {
+	if before := r.URL.Query().Get(BeforeParameter); before != "" {
 		isCursor := func(cached *replaycache.Replay) bool { return cached.Name == before }
 		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
-	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model"}
-	view.CompareURL = r.filter.url(comparePath)
+	view := replaysView{Command: FilterCommand(r, "replay") + " --to http://new-model"}
+	view.CompareURL = r.Filter.URL(ComparePath)
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
-		view.OlderURL = r.filter.url(replaysPath, beforeParameter, replays[replaysPerPage-1].Name)
+		view.OlderURL = r.Filter.URL(ReplaysPath, BeforeParameter, replays[replaysPerPage-1].Name)
 	}
 	for _, cached := range replays {
-		saved, err := newSavedReplay(r, cached)
+		saved, err := OpenSaved(r, cached)
 		if err != nil {
 			view.Errors = append(view.Errors, fmt.Sprintf("Cannot read the replay %s: %v", cached.Name, err))
 			continue
 		}
-		view.Replays = append(view.Replays, replaysEntry{saved, r.filter.url(saved.URL())})
+		view.Replays = append(view.Replays, replaysEntry{saved, r.Filter.URL(saved.URL())})
 	}
-	s.renderPage(w, r, http.StatusOK, "Replays", "replays.html", view)
+	s.RenderPage(w, r, http.StatusOK, "Replays", "replays.html", view)
 	return nil
 }
 
@@ -92,7 +94,7 @@ type reportView struct {
 type replayView struct {
 	reportView
 	BackURL  string
-	Outcomes []link
+	Outcomes []Link
 	// Rows is sorted worst first.
 	Rows              []replayRow
 	FirstURL, NextURL string
@@ -117,33 +119,33 @@ type replayRow struct {
 }
 
 // handleReplay shows the report, and a page of the results.
-func (s *replayPages) handleReplay(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplay(w http.ResponseWriter, r *Request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
-	after, err := r.keyParameter(afterResultParameter)
+	after, err := r.KeyParameter(afterResultParameter)
 	if err != nil {
 		return err
 	}
 
 	view := replayView{
 		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)},
-		BackURL:    r.filter.withoutConditions().url(replaysPath),
-		Outcomes:   newOutcomeLinks(saved, r.filter),
+		BackURL:    r.Filter.WithoutConditions().URL(ReplaysPath),
+		Outcomes:   newOutcomeLinks(saved, r.Filter),
 	}
-	entries := saved.cached.Entries(r.filter.Only(outcomeField))
+	entries := saved.cached.Entries(r.Filter.Only(OutcomeField))
 	if after != nil {
 		index, err := saved.find(entries, *after)
 		if err != nil {
 			return err
 		}
 		entries = entries[index+1:]
-		view.FirstURL = r.filter.url(saved.URL())
+		view.FirstURL = r.Filter.URL(saved.URL())
 	}
 	if len(entries) > resultsPerPage {
 		entries = entries[:resultsPerPage]
-		view.NextURL = r.filter.url(saved.URL(), afterResultParameter, entries[resultsPerPage-1].Key.String())
+		view.NextURL = r.Filter.URL(saved.URL(), afterResultParameter, entries[resultsPerPage-1].Key.String())
 	}
 	for _, entry := range entries {
 		pair, err := saved.read(r.Context(), entry, false)
@@ -152,11 +154,11 @@ func (s *replayPages) handleReplay(w http.ResponseWriter, r *request) error {
 		}
 		view.Rows = append(view.Rows, replayRow{
 			resultSummary: saved.summarize(pair),
-			URL:           r.filter.url(replayResultPath(saved.Name, pair.replayed.Key())),
+			URL:           r.Filter.URL(ReplayResultPath(saved.Name, pair.replayed.Key())),
 			DurationMS:    pair.replayed.DurationMS,
 		})
 	}
-	s.renderPage(w, r, http.StatusOK, view.Title(), "replay.html", view)
+	s.RenderPage(w, r, http.StatusOK, view.Title(), "replay.html", view)
 	return nil
 }
 
@@ -170,15 +172,15 @@ func outcomeLabel(outcome string) string {
 	return cmp.Or(labels[outcome], outcome)
 }
 
-func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
-	newLink := func(label, outcome string, count int) link {
-		return link{
+func newOutcomeLinks(saved *savedReplay, filter Filter) []Link {
+	newLink := func(label, outcome string, count int) Link {
+		return Link{
 			Label:     fmt.Sprintf("%s %s", label, format.Count(count)),
-			URL:       filter.url(saved.URL(), outcomeField, outcome),
-			IsCurrent: outcome == filter.Only(outcomeField),
+			URL:       filter.URL(saved.URL(), OutcomeField, outcome),
+			IsCurrent: outcome == filter.Only(OutcomeField),
 		}
 	}
-	links := []link{newLink("all", "", saved.Report.Requests)}
+	links := []Link{newLink("all", "", saved.Report.Requests)}
 	counts := map[string]int{replay.KindRecovered: saved.Report.Recovered}
 	maps.Copy(counts, saved.Report.Outcomes)
 	counts[replay.OutcomeNew] -= saved.Report.Recovered
@@ -230,7 +232,7 @@ type replayResultView struct {
 }
 
 // handleReplayResult shows one result beside the recorded exchange.
-func (s *replayPages) handleReplayResult(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayResult(w http.ResponseWriter, r *Request) error {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
 		return errNoResult
@@ -239,7 +241,7 @@ func (s *replayPages) handleReplayResult(w http.ResponseWriter, r *request) erro
 	if err != nil {
 		return err
 	}
-	entries := saved.cached.Entries(r.filter.Only(outcomeField))
+	entries := saved.cached.Entries(r.Filter.Only(OutcomeField))
 	index, err := saved.find(entries, key)
 	if err != nil {
 		return err
@@ -251,23 +253,23 @@ func (s *replayPages) handleReplayResult(w http.ResponseWriter, r *request) erro
 
 	view := replayResultView{
 		Replay:     saved,
-		ReplayURL:  r.filter.url(saved.URL()),
+		ReplayURL:  r.Filter.URL(saved.URL()),
 		Position:   index + 1,
 		Total:      len(entries),
 		Summary:    saved.summarize(pair),
 		Comparison: newComparisonView(pair.recorded, pair.replayed, markup.NewDiffer(3*markup.MaxTextBytes, resultDiffTime)),
 	}
 	if index > 0 {
-		view.PreviousURL = r.filter.url(replayResultPath(saved.Name, entries[index-1].Key))
+		view.PreviousURL = r.Filter.URL(ReplayResultPath(saved.Name, entries[index-1].Key))
 	}
 	if index+1 < len(entries) {
-		view.NextURL = r.filter.url(replayResultPath(saved.Name, entries[index+1].Key))
+		view.NextURL = r.Filter.URL(ReplayResultPath(saved.Name, entries[index+1].Key))
 	}
 	if pair.recorded != nil {
-		rangeOnly := r.filter.withoutConditions()
-		view.ExchangeURL = rangeOnly.url(exchangePath(key))
-		view.ResendURL = rangeOnly.url(resendPath(key), replayParameter, saved.Name)
+		rangeOnly := r.Filter.WithoutConditions()
+		view.ExchangeURL = rangeOnly.URL(ExchangePath(key))
+		view.ResendURL = rangeOnly.URL(ResendPath(key), ReplayParameter, saved.Name)
 	}
-	s.renderPage(w, r, http.StatusOK, saved.Title(), "replay_result.html", view)
+	s.RenderPage(w, r, http.StatusOK, saved.Title(), "replay_result.html", view)
 	return nil
 }

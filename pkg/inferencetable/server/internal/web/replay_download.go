@@ -49,7 +49,7 @@ type downloadedResult struct {
 	IsOpen     bool
 }
 
-func (s *replayPages) handleReplayHTML(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayHTML(w http.ResponseWriter, r *Request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (s *replayPages) handleReplayHTML(w http.ResponseWriter, r *request) error 
 		}
 	}
 	view.Omitted = len(entries) - len(view.Results)
-	s.renderDownload(w, saved.fileName(".html"), "replay_download.html", view)
+	s.RenderDownload(w, saved.fileName(".html"), "replay_download.html", view)
 	return nil
 }
 
@@ -129,14 +129,14 @@ func newResultJSON(pair resultPair) resultJSON {
 }
 
 // handleReplayJSON streams all results, in the order of their requests.
-func (s *replayPages) handleReplayJSON(w http.ResponseWriter, r *request) error {
+func (s *replayPages) handleReplayJSON(w http.ResponseWriter, r *Request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
-	setAttachment(w, "application/json", saved.fileName(".json"))
+	SetAttachment(w, "application/json", saved.fileName(".json"))
 	if err := writeReplayJSON(r.Context(), w, saved); err != nil {
-		s.logError(err)
+		s.LogError(err)
 		// Abort the connection, so that the browser does not save a partial file as complete.
 		panic(http.ErrAbortHandler)
 	}
@@ -179,7 +179,7 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 			return err
 		}
 		result := newResultJSON(pair)
-		if saved.setup().IsEdited {
+		if saved.Setup().IsEdited {
 			recorded, err := saved.original(ctx, pair.replayed.Key(), table.AllColumns)
 			if err != nil {
 				return err

@@ -43,7 +43,7 @@ type replayJob struct {
 	exchanges iter.Seq2[*table.Exchange, error]
 	report    replay.ReportBuilder
 	// selection describes the exchanges. It is nil for a single request.
-	selection *replaySelection
+	selection *Selection
 	// onRefusal and onResult are those of [replay.Options].
 	onRefusal func(replay.Refusal)
 	onResult  func(replay.Result)
@@ -63,7 +63,7 @@ func (s *comparePages) runReplay(ctx context.Context, job *replayJob) (string, e
 	job.report.Setup = replay.NewSetup(options, s.Now())
 	name, err := s.replays.SaveReplay(ctx, job.results(ctx, replay.New(options)), func() []byte {
 		// All of its numbers are finite.
-		summary, _ := json.Marshal(storedReport{Report: *job.report.Summary(), Selection: job.selection})
+		summary, _ := json.Marshal(StoredReport{Report: *job.report.Summary(), Selection: job.selection})
 		return summary
 	})
 	if saved, getErr := s.replays.Get(name); getErr == nil {
@@ -93,7 +93,7 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 				failure = nil
 			} else if failure != nil {
 				failure = fmt.Errorf("%w from %s: %w. Check the URL, and that the model is running",
-					errNoResponse, j.target.URL.Host, result.Failure)
+					ErrNoResponse, j.target.URL.Host, result.Failure)
 				if result.Failure.IsUnreachable {
 					unreachable++
 				}
@@ -119,10 +119,10 @@ type replayProblem struct {
 	IsInvalidJSON, AllowsAnyText bool
 }
 
-func (s *comparePages) newReplayProblem(r *request, err error) replayProblem {
-	s.logError(err)
+func (s *comparePages) newReplayProblem(r *Request, err error) replayProblem {
+	s.LogError(err)
 	return replayProblem{
-		Message:       describeError(err),
+		Message:       DescribeError(err),
 		IsInvalidJSON: errors.Is(err, errInvalidJSON),
 		AllowsAnyText: r.PostForm.Has(anyTextField),
 	}
@@ -146,7 +146,7 @@ type replayEndView struct {
 // streamReplay runs a job of total requests, and writes its page as the results arrive. The replay ends with the
 // request, so closing the page interrupts it. resultPath returns the page that follows, given the replay's name.
 func (s *comparePages) streamReplay(
-	w http.ResponseWriter, r *request, job *replayJob, total int, resultPath func(name string) string,
+	w http.ResponseWriter, r *Request, job *replayJob, total int, resultPath func(name string) string,
 ) {
 	var mu sync.Mutex
 	send := func(write func()) {
@@ -156,15 +156,15 @@ func (s *comparePages) streamReplay(
 		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
 	}
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the progress back.
-	s.beginPage(w, r, http.StatusOK, "Compare models")
+	s.BeginPage(w, r, http.StatusOK, "Compare models")
 	progress := replayProgressView{Total: total}
-	send(func() { s.write(w, "replay-start", progress) })
+	send(func() { s.Write(w, "replay-start", progress) })
 	var waitEnd time.Time
 	job.onRefusal = func(refusal replay.Refusal) {
 		send(func() {
 			if refusal.GiveUpReason == "" {
 				progress.Wait, waitEnd = refusal.String(), s.Now().Add(refusal.Delay)
-				s.write(w, "replay-progress", progress)
+				s.Write(w, "replay-progress", progress)
 			}
 		})
 	}
@@ -174,13 +174,13 @@ func (s *comparePages) streamReplay(
 			if !s.Now().Before(waitEnd) {
 				progress.Wait = ""
 			}
-			skipped := sumCounts(job.report.Summary().Skipped)
+			skipped := SumCounts(job.report.Summary().Skipped)
 			progress.Done, progress.Skipped = progress.Done+1+skipped-progress.Skipped, skipped
 			if result.Failure != nil {
 				progress.Failed++
 			}
 			progress.HasResults = progress.HasResults || result.Failure == nil || !result.Failure.IsUnanswered
-			s.write(w, "replay-progress", progress)
+			s.Write(w, "replay-progress", progress)
 		})
 	}
 
@@ -195,10 +195,10 @@ func (s *comparePages) streamReplay(
 	case err != nil:
 		end.Problem = s.newReplayProblem(r, err)
 	default:
-		end.ResultURL = r.filter.withoutConditions().url(resultPath(name))
+		end.ResultURL = r.Filter.WithoutConditions().URL(resultPath(name))
 	}
-	s.write(w, "replay-end", end)
-	s.endPage(w, r)
+	s.Write(w, "replay-end", end)
+	s.EndPage(w, r)
 }
 
 // repeat calls a function at an interval. After stop has returned, no call is running.

@@ -17,9 +17,9 @@ type replayPages struct {
 func registerReplay(server *Server, replays *replaycache.Cache) {
 	s := &replayPages{Server: server, replays: replays}
 	// Replay results are not stored in the table, and are filtered by their own field.
-	s.handleRoute("GET "+replaysPath, route{handler: s.handleReplays, ownField: outcomeField})
-	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, ownField: outcomeField})
-	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, ownField: outcomeField})
-	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, ownField: outcomeField})
-	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, ownField: outcomeField})
+	s.HandleRoute("GET "+ReplaysPath, Route{Handler: s.handleReplays, OwnField: OutcomeField})
+	s.HandleRoute("GET /replay/{name}", Route{Handler: s.handleReplay, OwnField: OutcomeField})
+	s.HandleRoute("GET /replay/{name}/{key}", Route{Handler: s.handleReplayResult, OwnField: OutcomeField})
+	s.HandleRoute("GET /replay/{name}/download.html", Route{Handler: s.handleReplayHTML, OwnField: OutcomeField})
+	s.HandleRoute("GET /replay/{name}/download.json", Route{Handler: s.handleReplayJSON, OwnField: OutcomeField})
 }

@@ -16,24 +16,24 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// viewer is the user of a page.
-type viewer struct {
-	// querier reads only the exchanges that the user may see.
-	querier table.Querier
-	// account is charged for the memory of the user's pages.
-	account string
-	// groups are the user's groups, and teams the teams that those grant. The operator has neither.
-	groups, teams []string
+// Viewer is the user of a page.
+type Viewer struct {
+	// Querier reads only the exchanges that the user may see.
+	Querier table.Querier
+	// Account is charged for the memory of the user's pages.
+	Account string
+	// Groups are the user's groups, and teams the teams that those grant. The operator has neither.
+	Groups, Teams []string
 }
 
-// request is an authorized HTTP request.
-type request struct {
+// Request is an authorized HTTP request.
+type Request struct {
 	*http.Request
-	viewer
-	// filter is the page's time range and conditions. A page that ignores them still passes them on in its links.
-	filter urlFilter
-	// now is the current time in the user's time zone.
-	now time.Time
+	Viewer
+	// Filter is the page's time range and conditions. A page that ignores them still passes them on in its links.
+	Filter Filter
+	// Now is the current time in the user's time zone.
+	Now time.Time
 }
 
 // timeZoneCookie stores the IANA name of the browser's time zone. app.js sets it.
@@ -52,8 +52,8 @@ func userTimeZone(r *http.Request) *time.Location {
 	return zone
 }
 
-// keyParameter returns the exchange key in a URL parameter, or nil if there is none.
-func (r *request) keyParameter(name string) (*table.Key, error) {
+// KeyParameter returns the exchange key in a URL parameter, or nil if there is none.
+func (r *Request) KeyParameter(name string) (*table.Key, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
 		return nil, nil
@@ -65,27 +65,27 @@ func (r *request) keyParameter(name string) (*table.Key, error) {
 	return &key, nil
 }
 
-// exchange reads the exchange whose key is in the path.
-func (r *request) exchange() (*table.Exchange, error) {
-	return r.selectExchange(table.Query{})
+// Exchange reads the exchange whose key is in the path.
+func (r *Request) Exchange() (*table.Exchange, error) {
+	return r.SelectExchange(table.Query{})
 }
 
-// selectExchange reads the exchange whose key is in the URL path, using the projection and other options of query.
-func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
+// SelectExchange reads the exchange whose key is in the URL path, using the projection and other options of query.
+func (r *Request) SelectExchange(query table.Query) (*table.Exchange, error) {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
 		return nil, fmt.Errorf("request %w", table.ErrNotFound)
 	}
 	query.Filter = key.Filter()
-	return table.First(r.Context(), r.querier, query)
+	return table.First(r.Context(), r.Querier, query)
 }
 
-// withHistory returns the exchange as replay would send it, with any server-side history inlined.
-func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
-	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
+// WithHistory returns the exchange as replay would send it, with any server-side history inlined.
+func (r *Request) WithHistory(x *table.Exchange) (*table.Exchange, error) {
+	return history.NewResolver(r.Context(), r.Querier).Resolve(r.Context(), x)
 }
 
-// selectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
-func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
+// SelectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
+func SelectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
 	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
 }

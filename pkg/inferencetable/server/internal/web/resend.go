@@ -40,17 +40,17 @@ type resendFormView struct {
 }
 
 // handleResendForm renders the "Send again" page, on which the user can edit a request and choose its target.
-func (s *comparePages) handleResendForm(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleResendForm(w http.ResponseWriter, r *Request) error {
 	return s.renderResendForm(w, r, nil)
 }
 
 // renderResendForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
-func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submitErr error) error {
-	recorded, err := r.exchange()
+func (s *comparePages) renderResendForm(w http.ResponseWriter, r *Request, submitErr error) error {
+	recorded, err := r.Exchange()
 	if err != nil {
 		return err
 	}
-	x, err := r.withHistory(recorded)
+	x, err := r.WithHistory(recorded)
 	if err != nil {
 		return err
 	}
@@ -64,9 +64,9 @@ func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submi
 	}
 
 	view := resendFormView{
-		ExchangeURL: r.filter.url(exchangePath(x.Key())),
-		DownloadURL: exchangePath(recorded.Key()) + "/request",
-		FileName:    bodyFileName("request", recorded.Request, recorded.RequestBinary),
+		ExchangeURL: r.Filter.URL(ExchangePath(x.Key())),
+		DownloadURL: ExchangePath(recorded.Key()) + "/request",
+		FileName:    BodyFileName("request", recorded.Request, recorded.RequestBinary),
 		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
 		Request:     editableRequest(x),
@@ -74,7 +74,7 @@ func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submi
 	}
 	view.Curl = curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, recorded), view.FileName)
 	if x.ConversationID != "" {
-		view.ConversationURL = compareConversationURL(x.ConversationID)
+		view.ConversationURL = CompareConversationURL(x.ConversationID)
 	}
 	status := http.StatusOK
 	if submitErr != nil {
@@ -82,8 +82,8 @@ func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submi
 		if view.Request != "" {
 			view.Request = cmp.Or(r.PostFormValue("request"), view.Request)
 		}
-		status = statusCode(submitErr)
-	} else if r.URL.Query().Get(replayParameter) != "" {
+		status = StatusCode(submitErr)
+	} else if r.URL.Query().Get(ReplayParameter) != "" {
 		if restored, err := s.restoreReplay(r, x); err != nil {
 			view.Target.Problem = s.newReplayProblem(r, err)
 		} else {
@@ -92,7 +92,7 @@ func (s *comparePages) renderResendForm(w http.ResponseWriter, r *request, submi
 			view.Request = cmp.Or(editableRequest(restored.exchange), view.Request)
 		}
 	}
-	s.renderPage(w, r, status, "Send again", "resend_form.html", view)
+	s.RenderPage(w, r, status, "Send again", "resend_form.html", view)
 	return nil
 }
 
@@ -104,20 +104,20 @@ type resendValues struct {
 }
 
 // restoreReplay returns the values that the replay in the URL has used for x.
-func (s *comparePages) restoreReplay(r *request, x *table.Exchange) (resendValues, error) {
-	cached, err := s.replays.Get(r.URL.Query().Get(replayParameter))
+func (s *comparePages) restoreReplay(r *Request, x *table.Exchange) (resendValues, error) {
+	cached, err := s.replays.Get(r.URL.Query().Get(ReplayParameter))
 	if err != nil {
 		return resendValues{}, err
 	}
-	saved, err := newSavedReplay(r, cached)
+	saved, err := OpenSaved(r, cached)
 	if err != nil {
 		return resendValues{}, err
 	}
 	// The URL of a replay from a terminal is unknown. Leave the field empty then, rather than offer the old model.
-	values := resendValues{url: cached.TargetURL(), model: saved.setup().Model, exchange: x}
+	values := resendValues{url: cached.TargetURL(), model: saved.Setup().Model, exchange: x}
 	entries := cached.Entries("")
 	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == x.Key() })
-	if index >= 0 && saved.setup().IsEdited {
+	if index >= 0 && saved.Setup().IsEdited {
 		values.exchange, err = cached.Read(entries[index])
 	}
 	return values, err
@@ -125,11 +125,11 @@ func (s *comparePages) restoreReplay(r *request, x *table.Exchange) (resendValue
 
 // chooseModel returns the name that replaces the model in the submitted request, or "". The user can name a model in
 // the field for it or in the request's text. If the two differ, the one that the user has changed counts.
-func (s *comparePages) chooseModel(r *request, inField string) (string, error) {
+func (s *comparePages) chooseModel(r *Request, inField string) (string, error) {
 	if inField == "" || !r.PostForm.Has("request") {
 		return inField, nil
 	}
-	x, err := r.exchange()
+	x, err := r.Exchange()
 	if err != nil {
 		return "", err
 	}
@@ -185,7 +185,7 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 
 // handleResend sends a request as the user has edited it. It saves the result as a replay, which has a URL and a
 // download.
-func (s *comparePages) handleResend(w http.ResponseWriter, r *request) error {
+func (s *comparePages) handleResend(w http.ResponseWriter, r *Request) error {
 	target, err := s.parseTarget(r)
 	if err == nil {
 		target.Model, err = s.chooseModel(r, target.Model)
@@ -205,7 +205,7 @@ func (s *comparePages) handleResend(w http.ResponseWriter, r *request) error {
 		}
 		yield(x, err)
 	}
-	resultPath := func(name string) string { return replayResultPath(name, key) }
+	resultPath := func(name string) string { return ReplayResultPath(name, key) }
 	if r.Header.Get(progressHeader) != "" {
 		s.streamReplay(w, r, job, 1, resultPath)
 		return nil
@@ -214,17 +214,17 @@ func (s *comparePages) handleResend(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return s.renderResendForm(w, r, err)
 	}
-	http.Redirect(w, r.Request, r.filter.withoutConditions().url(resultPath(name)), http.StatusSeeOther)
+	http.Redirect(w, r.Request, r.Filter.WithoutConditions().URL(resultPath(name)), http.StatusSeeOther)
 	return nil
 }
 
 // submittedExchange returns the exchange to send, and notes an edit in setup.
-func submittedExchange(r *request, setup *replay.Setup) (*table.Exchange, error) {
-	x, err := r.exchange()
+func submittedExchange(r *Request, setup *replay.Setup) (*table.Exchange, error) {
+	x, err := r.Exchange()
 	if err != nil {
 		return nil, err
 	}
-	if x, err = r.withHistory(x); err != nil {
+	if x, err = r.WithHistory(x); err != nil {
 		return nil, err
 	}
 	if reason := replay.SkipReason(x, r.PostForm[allowedPathField]...); reason != "" {
@@ -247,7 +247,7 @@ func submittedExchange(r *request, setup *replay.Setup) (*table.Exchange, error)
 	}
 	setup.IsEdited = true
 	if model := requestedModel(edited); setup.Model == "" && model != requestedModel(x) {
-		setup.Model = strutil.Truncate(model, maxNameBytes)
+		setup.Model = strutil.Truncate(model, MaxNameBytes)
 	}
 	return edited, nil
 }

@@ -50,7 +50,7 @@ type rowsView struct {
 	// Summary states the size of the whole table, and says if only a part is shown.
 	Summary string
 	// Pages lead to the parts that are not shown.
-	Pages  []link
+	Pages  []Link
 	Header rowView
 	Rows   []rowView
 	// OutputsProblem says why the outputs cannot be shown, and NamesProblem why the feature names were not applied.
@@ -66,15 +66,15 @@ type rowView struct {
 	Index int
 	// IsMarked is true for the selected row, if it lacks the selected column.
 	IsMarked          bool
-	Outputs, Features []cellView
+	Outputs, Features []CellView
 }
 
-// newRowsView shows the part of a batch that query selects. pageURL links to the same page with other parameters.
+// newRowsView shows the part of a batch that query selects. PageURL links to the same page with other parameters.
 func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...string) string) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
-	rowWindow := newTableWindow(query, rowIndexParameter, "rows", maxTableRows, batch.Count)
-	featureWindow := newTableWindow(query, featureIndexParameter, "features", maxTableFeatures, len(features.Names))
-	outputWindow := newTableWindow(query, outputIndexParameter, "outputs", maxTableOutputs, len(outputs.Names))
+	rowWindow := newTableWindow(query, RowIndexParameter, "rows", maxTableRows, batch.Count)
+	featureWindow := newTableWindow(query, FeatureIndexParameter, "features", maxTableFeatures, len(features.Names))
+	outputWindow := newTableWindow(query, OutputIndexParameter, "outputs", maxTableOutputs, len(outputs.Names))
 	view := &rowsView{
 		Summary:        strutil.Count(batch.Count, "row") + " of " + strutil.Count(len(features.Names), "feature"),
 		Header:         rowView{Outputs: outputWindow.names(outputs), Features: featureWindow.names(features)},
@@ -86,11 +86,11 @@ func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...stri
 	view.Omitted = omitted[:min(len(omitted), maxTableFeatures)]
 	for i := rowWindow.start; i < rowWindow.end; i++ {
 		row := rowView{Index: i, Outputs: outputWindow.cells(outputs, i), Features: featureWindow.cells(features, i)}
-		switch mark := query.Get(markParameter); {
+		switch mark := query.Get(MarkParameter); {
 		case mark == "" || i != rowWindow.selected:
-		case mark == featureIndexParameter && featureWindow.selected >= 0:
+		case mark == FeatureIndexParameter && featureWindow.selected >= 0:
 			row.Features[featureWindow.selected-featureWindow.start].IsMarked = true
-		case mark == outputIndexParameter && outputWindow.selected >= 0:
+		case mark == OutputIndexParameter && outputWindow.selected >= 0:
 			row.Outputs[outputWindow.selected-outputWindow.start].IsMarked = true
 		default:
 			row.IsMarked = true
@@ -111,7 +111,7 @@ func (v *rowsView) addPages(pageURL func(pairs ...string) string, windows ...tab
 	for _, w := range windows {
 		addPage := func(direction string, start int) {
 			target := pageURL(slices.Concat(current, []string{w.parameter, strconv.Itoa(start)})...)
-			v.Pages = append(v.Pages, link{Label: direction + " " + w.noun, URL: target + "#rows"})
+			v.Pages = append(v.Pages, Link{Label: direction + " " + w.noun, URL: target + "#rows"})
 		}
 		if w.start > 0 {
 			addPage("Previous", w.start-w.size)
@@ -126,18 +126,18 @@ func (v *rowsView) addPages(pageURL func(pairs ...string) string, windows ...tab
 	}
 }
 
-func (w tableWindow) names(frame *rows.Frame) []cellView {
-	var views []cellView
+func (w tableWindow) names(frame *rows.Frame) []CellView {
+	var views []CellView
 	for _, name := range frame.Names[w.start:w.end] {
-		views = append(views, cellView{Text: strutil.Truncate(name, maxCellBytes)})
+		views = append(views, CellView{Text: strutil.Truncate(name, MaxCellBytes)})
 	}
 	return views
 }
 
-func (w tableWindow) cells(frame *rows.Frame, row int) []cellView {
-	var views []cellView
+func (w tableWindow) cells(frame *rows.Frame, row int) []CellView {
+	var views []CellView
 	for _, cell := range frame.Row(row)[w.start:w.end] {
-		views = append(views, newCellView(cell, w.parameter == outputIndexParameter))
+		views = append(views, NewCellView(cell, w.parameter == OutputIndexParameter))
 	}
 	return views
 }
@@ -147,6 +147,6 @@ func listedAttributes(values map[string]string) []string {
 	attributes := slices.Sorted(maps.Keys(values))
 	return slices.DeleteFunc(attributes, func(attribute string) bool {
 		isThread := attribute == cloudevent.ThreadID || attribute == cloudevent.ParentThreadID
-		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > maxNameBytes
+		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > MaxNameBytes
 	})
 }

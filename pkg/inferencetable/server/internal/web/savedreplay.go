@@ -28,15 +28,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// storedReport is the report in the replay cache, and in the JSON download.
-type storedReport struct {
+// StoredReport is the report in the replay cache, and in the JSON download.
+type StoredReport struct {
 	replay.Report
 	// Selection is nil unless the replay came from the form "Compare with another model".
-	Selection *replaySelection `json:"selection,omitempty"`
+	Selection *Selection `json:"selection,omitempty"`
 }
 
-// replaySelection says which requests a replay was to send.
-type replaySelection struct {
+// Selection says which requests a replay was to send.
+type Selection struct {
 	// Filter is the text of the search box. Since and Until enclose the selected requests.
 	Filter string    `json:"filter,omitempty"`
 	Since  time.Time `json:"since"`
@@ -49,7 +49,7 @@ type replaySelection struct {
 // savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
 type savedReplay struct {
 	Name   string
-	Report *storedReport
+	Report *StoredReport
 	// From and To name the recorded and the new model.
 	From, To string
 
@@ -60,23 +60,25 @@ type savedReplay struct {
 }
 
 // openReplay opens the replay that the path names.
-func (s *replayPages) openReplay(r *request) (*savedReplay, error) {
+func (s *replayPages) openReplay(r *Request) (*savedReplay, error) {
 	cached, err := s.replays.Get(r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	return newSavedReplay(r, cached)
+	return OpenSaved(r, cached)
 }
 
-func newSavedReplay(r *request, cached *replaycache.Replay) (*savedReplay, error) {
-	saved := &savedReplay{Name: cached.Name, Report: new(storedReport), cached: cached, recorded: r.querier}
+// OpenSaved decodes the report of a cached replay.
+func OpenSaved(r *Request, cached *replaycache.Replay) (*savedReplay, error) {
+	saved := &savedReplay{Name: cached.Name, Report: new(StoredReport), cached: cached, recorded: r.Querier}
 	if err := json.Unmarshal(cached.Report(), saved.Report); err != nil {
 		return nil, fmt.Errorf("decode the report of replay %s: %w", cached.Name, err)
 	}
 	return saved, saved.nameModels(r.Context())
 }
 
-func (s *savedReplay) setup() *replay.Setup {
+// Setup returns how the replay was run. It is never nil.
+func (s *savedReplay) Setup() *replay.Setup {
 	return cmp.Or(s.Report.Setup, &replay.Setup{})
 }
 
@@ -94,7 +96,7 @@ func (s *savedReplay) readResult(entry replaycache.Entry) (*table.Exchange, erro
 func (s *savedReplay) nameModels(ctx context.Context) error {
 	const sampledResults = 200
 
-	setup := s.setup()
+	setup := s.Setup()
 	var sample *table.Exchange
 	isMixed := false
 	entries := s.oldestFirst()
@@ -158,7 +160,7 @@ func (s *savedReplay) Title() string {
 	default:
 		counts = append(counts, "interrupted after "+strutil.Count(report.Requests, "request"))
 	}
-	if s.setup().IsEdited {
+	if s.Setup().IsEdited {
 		counts = append(counts, "edited request")
 	}
 	if report.Compared() > 0 {
@@ -177,13 +179,14 @@ func (s *savedReplay) Title() string {
 	if report.Recovered > 0 {
 		counts = append(counts, format.Count(report.Recovered)+" recovered")
 	}
-	if skipped := sumCounts(report.Skipped); skipped > 0 {
+	if skipped := SumCounts(report.Skipped); skipped > 0 {
 		counts = append(counts, format.Count(skipped)+" skipped")
 	}
 	return fmt.Sprintf("%s → %s: %s", s.From, s.To, strings.Join(counts, ", "))
 }
 
-func sumCounts(counts map[string]int) (sum int) {
+// SumCounts adds up the counts of a report, such as the skipped requests by reason.
+func SumCounts(counts map[string]int) (sum int) {
 	for _, count := range counts {
 		sum += count
 	}
@@ -206,7 +209,7 @@ func (s *savedReplay) Started() table.Timestamp {
 
 // URL returns the path of the replay's page.
 func (s *savedReplay) URL() string {
-	return replayPath(s.Name)
+	return ReplayPath(s.Name)
 }
 
 // Dropped returns how many of the replay's results were discarded for lack of memory. The report still counts them.
@@ -292,7 +295,7 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	switch replayed.Outcome {
 	case replay.OutcomeFailed, replay.OutcomeFailedBefore:
 		summary.Class = "error"
-		now = newStatusBadge(replayed).Title
+		now = NewStatusBadge(replayed).Title
 		if replayed.Status != 0 {
 			now = fmt.Sprint(replayed.Status, " ", table.Excerpt(replayed.Output))
 		}

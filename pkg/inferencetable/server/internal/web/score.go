@@ -62,7 +62,7 @@ func thumbDirection(name, value string) string {
 	return map[string]string{"0": "down", "1": "up"}[value]
 }
 
-func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEditable bool) scoresView {
+func newScoresView(x *table.Exchange, filter Filter, limits scoreLimits, isEditable bool) scoresView {
 	var view scoresView
 	if hasResponse := x.Failed != nil; isEditable && hasResponse {
 		view.Thumbs = newThumbsView(x, filter)
@@ -80,8 +80,8 @@ func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEd
 	return view
 }
 
-func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
-	view := &thumbsView{Key: x.Key(), URL: filter.url(exchangePath(x.Key()) + "/thumb")}
+func newThumbsView(x *table.Exchange, filter Filter) *thumbsView {
+	view := &thumbsView{Key: x.Key(), URL: filter.URL(ExchangePath(x.Key()) + "/thumb")}
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
 		view.Value, view.Note = table.ThumbWithdrawn, x.Scores[i].Explanation
 		if value := x.Scores[i].Value; value != nil {
@@ -112,28 +112,28 @@ func isThumb(score table.Score) bool {
 }
 
 // handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which thumbs.js shows.
-func (s *operatorPages) handleThumb(w http.ResponseWriter, r *request) error {
+func (s *operatorPages) handleThumb(w http.ResponseWriter, r *Request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {
-		http.Error(w, s.fragmentError(err), statusCode(err))
+		http.Error(w, s.FragmentError(err), StatusCode(err))
 		return nil
 	}
-	s.render(w, http.StatusOK, "thumbs", view)
+	s.Render(w, http.StatusOK, "thumbs", view)
 	return nil
 }
 
 // saveThumb stores a rating, and reads it back, because redaction may have changed its note.
-func (s *operatorPages) saveThumb(r *request) (*thumbsView, error) {
+func (s *operatorPages) saveThumb(r *Request) (*thumbsView, error) {
 	if err := r.ParseForm(); err != nil {
 		return nil, table.Invalidf("cannot read the form: %w", err)
 	}
 	query := table.Query{Projection: table.ShortColumns, WithScores: true}
-	x, err := r.selectExchange(query)
+	x, err := r.SelectExchange(query)
 	if err != nil {
 		return nil, err
 	}
 	// The button that saves a note sends no value, so that it keeps a thumb from another tab.
-	stored := newThumbsView(x, r.filter)
+	stored := newThumbsView(x, r.Filter)
 	note, isConflict := mergeNote(r.PostForm, stored.Note)
 	score := table.Score{
 		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
@@ -163,11 +163,11 @@ func (s *operatorPages) saveThumb(r *request) (*thumbsView, error) {
 			"use sidenote score with the response ID instead")
 	}
 
-	if x, err = r.selectExchange(query); err != nil {
+	if x, err = r.SelectExchange(query); err != nil {
 		return nil, err
 	}
 	readlog.Add(r.Context(), x) // The form has the stored note.
-	view := newThumbsView(x, r.filter)
+	view := newThumbsView(x, r.Filter)
 	view.Rows = readRowScores(r, x)
 	view.Status = "Saved"
 	if states[0] == table.ScoreWaiting {

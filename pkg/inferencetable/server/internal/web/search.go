@@ -45,12 +45,12 @@ type snippetView struct {
 }
 
 // showHit adds snippets to a row, and makes its link lead to the first match.
-func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
+func (row *listRow) showHit(filter Filter, hit table.Hit) {
 	row.Match.Resent = hit.Resent
 	if len(hit.Snippets) > 0 {
 		// The chat format shows only messages, so a match elsewhere in a body links to the JSON format.
 		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
-			row.URL = filter.pageURL(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
+			row.URL = filter.PageURL(ExchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
 		}
 		row.URL += "#" + markup.MatchAnchor
 	}

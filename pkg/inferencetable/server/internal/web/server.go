@@ -38,7 +38,7 @@ var assets embed.FS
 // siteOptions configures a Server.
 type siteOptions struct {
 	// Authorize identifies the user of a request. It is required.
-	Authorize func(*http.Request) (viewer, error)
+	Authorize func(*http.Request) (Viewer, error)
 	// IsOperator makes the pages link to the routes that only the operator has. It grants no access.
 	IsOperator bool
 	// PathPrefix precedes every path in a link, as in "/sidenote". Handlers see paths without it.
@@ -68,8 +68,8 @@ type Server struct {
 	downloadTemplates func() *template.Template
 }
 
-// newServer returns a server that has only the routes of the header and of the static files.
-func newServer(options siteOptions) *Server {
+// NewServer returns a server that has only the routes of the header and of the static files.
+func NewServer(options siteOptions) *Server {
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	if options.Now == nil {
 		options.Now = time.Now
@@ -78,11 +78,11 @@ func newServer(options siteOptions) *Server {
 	s.templates = sync.OnceValue(s.parseTemplates)
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
-	s.handleRoute("GET /range", route{handler: handleRangeCheck, renderInvalid: renderRangeError})
+	s.HandleRoute("GET /range", Route{Handler: handleRangeCheck, RenderInvalid: renderRangeError})
 	// Static files bypass the memory budget, because the "server busy" page needs its style sheet too.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
 		if _, err := s.options.Authorize(r); err != nil {
-			http.Error(w, err.Error(), statusCode(err))
+			http.Error(w, err.Error(), StatusCode(err))
 			return
 		}
 		http.FileServerFS(assets).ServeHTTP(w, r)
@@ -111,9 +111,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// externalURL turns a URL that begins with a path into the one that a browser must use. Every link of a template goes
+// ExternalURL turns a URL that begins with a path into the one that a browser must use. Every link of a template goes
 // through it, as the function "url".
-func (s *Server) externalURL(url string) string {
+func (s *Server) ExternalURL(url string) string {
 	if strings.HasPrefix(url, "/") {
 		return s.options.PathPrefix + url
 	}
@@ -131,37 +131,37 @@ func (s *Server) explainRefusal() string {
 // ownResponseHeader marks each response to an authorized user. connection.js tells them from a sign-in page by it.
 const ownResponseHeader = "Sidenote-Authorized"
 
-// route says how the requests for a pattern are served.
-type route struct {
-	// handler must return an error only if it has written nothing.
-	handler func(http.ResponseWriter, *request) error
-	// ownField is set for a page that filters other data than the table's, by this field. Such a page also accepts other
+// Route says how the requests for a pattern are served.
+type Route struct {
+	// Handler must return an error only if it has written nothing.
+	Handler func(http.ResponseWriter, *Request) error
+	// OwnField is set for a page that filters other data than the table's, by this field. Such a page also accepts other
 	// fields that do not exist in the table.
-	ownField string
-	// account optionally replaces the user's account in the memory budget.
-	account string
-	// renderInvalid optionally replaces the error page for table.ErrInvalid.
-	renderInvalid func(http.ResponseWriter, *request, error)
+	OwnField string
+	// Account optionally replaces the user's account in the memory budget.
+	Account string
+	// RenderInvalid optionally replaces the error page for table.ErrInvalid.
+	RenderInvalid func(http.ResponseWriter, *Request, error)
 }
 
-// handle registers a route that needs only a handler.
-func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *request) error) {
-	s.handleRoute(pattern, route{handler: handler})
+// Handle registers a route that needs only a handler.
+func (s *Server) Handle(pattern string, handler func(http.ResponseWriter, *Request) error) {
+	s.HandleRoute(pattern, Route{Handler: handler})
 }
 
-// handleRoute registers a route. Its handler gets only authorized requests that fit into the memory budget and have a
+// HandleRoute registers a route. Its handler gets only authorized requests that fit into the memory budget and have a
 // valid filter. Call it before the server handles a request.
-func (s *Server) handleRoute(pattern string, route route) {
+func (s *Server) HandleRoute(pattern string, route Route) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		user, err := s.options.Authorize(r)
 		if err != nil {
 			// Respond in plain text, because an unauthorized user cannot load the error page's style sheet.
-			http.Error(w, err.Error(), statusCode(err))
+			http.Error(w, err.Error(), StatusCode(err))
 			return
 		}
 		w.Header().Set(ownResponseHeader, "true")
 
-		w, r, lease, err := admission.Admit(s.options.Budget, w, r, membudget.Read, cmp.Or(route.account, user.account))
+		w, r, lease, err := admission.Admit(s.options.Budget, w, r, membudget.Read, cmp.Or(route.Account, user.Account))
 		defer lease.Close()
 		isFragment := r.Header.Get("HX-Request") != ""
 		if err != nil && isFragment {
@@ -170,27 +170,27 @@ func (s *Server) handleRoute(pattern string, route route) {
 			return
 		}
 
-		page := &request{Request: r, viewer: user, now: s.Now().In(userTimeZone(r))}
+		page := &Request{Request: r, Viewer: user, Now: s.Now().In(userTimeZone(r))}
 		var filterErr error
-		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
-		page.filter.page = findTab(r.URL.Path).path
-		readlog.Describe(r, page.filter.Filter, isFragment)
+		page.Filter, filterErr = parseURLFilter(r.URL.Query(), page.Now)
+		page.Filter.Page = findTab(r.URL.Path).path
+		readlog.Describe(r, page.Filter.Filter, isFragment)
 		if err = cmp.Or(err, filterErr); err != nil {
 			readlog.Reject(r.Context(), err)
 		} else {
-			err = checkFields(page, route.ownField)
+			err = checkFields(page, route.OwnField)
 		}
 		if err == nil {
-			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), user.querier, page.filter.Filter)
+			page.Filter.Filter, err = table.ResolveShortIDs(r.Context(), user.Querier, page.Filter.Filter)
 		}
 		if err == nil && !s.redirectToPortableRange(w, page) {
-			err = route.handler(w, page)
+			err = route.Handler(w, page)
 		}
 		switch {
-		case errors.Is(err, table.ErrInvalid) && route.renderInvalid != nil:
-			route.renderInvalid(w, page, err)
+		case errors.Is(err, table.ErrInvalid) && route.RenderInvalid != nil:
+			route.RenderInvalid(w, page, err)
 		case errors.Is(err, table.ErrInvalid) && filterErr != nil && r.Method == http.MethodGet:
-			s.renderFilterError(w, page, err)
+			s.RenderFilterError(w, page, err)
 		case err != nil:
 			s.renderError(w, page, err)
 		}
@@ -199,12 +199,12 @@ func (s *Server) handleRoute(pattern string, route route) {
 
 // checkFields checks that the fields of a page's filter exist, and otherwise keeps their names out of the audit log. A
 // page with its own field is shown even so, because the tabs carry a rejected search over to it.
-func checkFields(r *request, ownField string) error {
-	filter := r.filter.Filter
+func checkFields(r *Request, ownField string) error {
+	filter := r.Filter.Filter
 	if ownField != "" {
 		filter = filter.With(ownField, "")
 	}
-	err := table.CheckFields(r.Context(), r.querier, filter)
+	err := table.CheckFields(r.Context(), r.Querier, filter)
 	if err != nil {
 		readlog.Reject(r.Context(), err)
 	}
@@ -216,17 +216,17 @@ func checkFields(r *request, ownField string) error {
 
 // redirectToPortableRange redirects a typed time range to a URL that means the same in every time zone, for sharing. It
 // does nothing until app.js has set the time zone cookie and reloaded the page.
-func (s *Server) redirectToPortableRange(w http.ResponseWriter, r *request) (isRedirected bool) {
+func (s *Server) redirectToPortableRange(w http.ResponseWriter, r *Request) (isRedirected bool) {
 	query := r.URL.Query()
 	typed := filterParameters(query)
-	portable := r.filter.period.parameters().Encode()
+	portable := r.Filter.Period.parameters().Encode()
 	isPortable := rangeParameters(query).Encode() == portable && rangeParameters(typed).Encode() == portable
 	if _, err := r.Cookie(timeZoneCookie); err != nil || isPortable || r.Method != http.MethodGet {
 		return false
 	}
-	target := r.filter
-	target.options = query
+	target := r.Filter
+	target.Options = query
 	maps.DeleteFunc(query, func(name string, _ []string) bool { return !strings.HasPrefix(name, "_") })
-	http.Redirect(w, r.Request, s.externalURL(target.url(r.URL.EscapedPath())), http.StatusSeeOther)
+	http.Redirect(w, r.Request, s.ExternalURL(target.URL(r.URL.EscapedPath())), http.StatusSeeOther)
 	return true
 }

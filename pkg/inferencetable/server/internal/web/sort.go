@@ -33,51 +33,51 @@ type sortHeaders struct {
 }
 
 // newSortHeaders returns the list's sortable column headers. A click sorts descending, or reverses that order.
-func newSortHeaders(filter urlFilter) sortHeaders {
+func newSortHeaders(filter Filter) sortHeaders {
 	newestFirst := table.Sort{By: table.TimeColumn.Name, IsDescending: true}
-	current := cmp.Or(filter.sort, newestFirst)
+	current := cmp.Or(filter.Sort, newestFirst)
 	newHeader := func(label, by string) sortHeader {
 		header, next := sortHeader{Label: label}, table.Sort{By: by, IsDescending: true}
 		switch {
 		case current == next:
 			header.Order = "descending"
-			next.IsDescending = next == costSort
+			next.IsDescending = next == CostSort
 		case current.By == by:
 			header.Order = "ascending"
 		}
 		if next == newestFirst {
 			next = table.Sort{}
 		}
-		header.URL = filter.url("/", sortParameter, next.String())
+		header.URL = filter.URL("/", SortParameter, next.String())
 		return header
 	}
 	return sortHeaders{
 		Time:    newHeader("Time", newestFirst.By),
 		Latency: newHeader("Latency", "duration_ms"),
 		Tokens:  newHeader("Tokens", table.TotalTokens),
-		Cost:    newHeader("Cost", costSort.By),
+		Cost:    newHeader("Cost", CostSort.By),
 	}
 }
 
 // querySortedList returns a page of a sorted list, and the cursor of the next one, if there is one.
-func querySortedList(r *request, hits listHits) (page table.ConversationPage, next string, err error) {
-	sort := r.filter.sort
+func querySortedList(r *Request, hits listHits) (page table.ConversationPage, next string, err error) {
+	sort := r.Filter.Sort
 	query := table.Query{
-		Filter:     r.filter.Filter,
+		Filter:     r.Filter.Filter,
 		Sort:       sort,
 		Projection: table.WithoutBodies,
 		WithScores: true,
 		Limit:      rowsPerPage + maxPageOverflow + 1,
 	}
-	if text := r.URL.Query().Get(beforeParameter); text != "" {
+	if text := r.URL.Query().Get(BeforeParameter); text != "" {
 		after, err := sort.ParsePosition(text)
 		if err != nil {
-			return page, "", fmt.Errorf("parameter %s: %w", beforeParameter, err)
+			return page, "", fmt.Errorf("parameter %s: %w", BeforeParameter, err)
 		}
 		query.After = &after
 	}
 
-	page, err = hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), rowsPerPage)
+	page, err = hits.readPage(r.Querier.Search(r.Context(), table.SearchQuery{Query: query}), rowsPerPage)
 	if page.Next != nil {
 		last := sort.Position(page.Conversations[len(page.Conversations)-1].Latest)
 		next = sort.FormatPosition(last)
@@ -86,13 +86,13 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 }
 
 // searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
-func (s *queryPages) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
+func (s *queryPages) searchMostExpensive(ctx context.Context, r *Request, query table.Query) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		if s.prices == nil {
 			return
 		}
 		var unreadable table.UnreadableFiles
-		ranking, err := s.prices.MostExpensive(ctx, r.querier, r.filter.Filter, mostExpensiveRows, &unreadable)
+		ranking, err := s.prices.MostExpensive(ctx, r.Querier, r.Filter.Filter, mostExpensiveRows, &unreadable)
 		if err != nil {
 			yield(table.Hit{}, err)
 			return
@@ -103,9 +103,9 @@ func (s *queryPages) searchMostExpensive(ctx context.Context, r *request, query 
 			}
 		}
 		for _, x := range ranking {
-			query.Filter = r.filter.With(table.CorrelationIDColumn.Name, x.CorrelationID)
+			query.Filter = r.Filter.With(table.CorrelationIDColumn.Name, x.CorrelationID)
 			query.Filter.Since, query.Filter.Until = x.Time.Time(), (x.Time + 1).Time()
-			for hit, err := range r.querier.Search(ctx, table.SearchQuery{Query: query, IncludeResent: true}) {
+			for hit, err := range r.Querier.Search(ctx, table.SearchQuery{Query: query, IncludeResent: true}) {
 				isOtherHop := err == nil && hop.NewRef(hit.Exchange) != hop.NewRef(x)
 				if !isOtherHop && !yield(hit, err) {
 					return
@@ -117,22 +117,22 @@ func (s *queryPages) searchMostExpensive(ctx context.Context, r *request, query 
 
 // describeSortValue formats the value that a row is sorted by. It returns "" if the list already displays that value.
 func describeSortValue(sort table.Sort, x *table.Exchange) string {
-	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, costSort.By}, sort.By) {
+	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, CostSort.By}, sort.By) {
 		return ""
 	}
 	return sort.Describe(x)
 }
 
 // newUsageHeader returns a sortable header of the Usage table. A click sorts by firstOrder, and a second reverses it.
-func newUsageHeader(filter urlFilter, label, firstOrder string) sortHeader {
+func newUsageHeader(filter Filter, label, firstOrder string) sortHeader {
 	header, next := sortHeader{Label: label}, firstOrder
-	switch filter.options.Get(orderParameter) {
+	switch filter.Options.Get(orderParameter) {
 	case label:
 		header.Order, next = "ascending", "-"+label
 	case "-" + label:
 		header.Order, next = "descending", label
 	}
-	header.URL = filter.url(usagePath, orderParameter, next) + "#groups"
+	header.URL = filter.URL(UsagePath, orderParameter, next) + "#groups"
 	return header
 }
 

@@ -23,7 +23,7 @@ func subAgentAnchor(conversationID string) string {
 }
 
 // addSubAgents finds the conversations of this conversation's sub-agents, and adds each to the turn that started it.
-func (c *conversationReader) addSubAgents(ctx context.Context, view *conversationView, filter urlFilter) error {
+func (c *conversationReader) addSubAgents(ctx context.Context, view *conversationView, filter Filter) error {
 	const maxSubAgents = 200
 
 	if c.totals.Latest.SessionID == "" || len(view.Turns) == 0 {
@@ -47,7 +47,7 @@ func (c *conversationReader) addSubAgents(ctx context.Context, view *conversatio
 		caller.SubAgents = append(caller.SubAgents, relatedView{
 			Exchange: x,
 			Label:    strutil.Count(child.Turns, "request"),
-			URL:      conversationURL(filter, x.ConversationID, child.Start.Time()),
+			URL:      ConversationURL(filter, x.ConversationID, child.Start.Time()),
 			Anchor:   subAgentAnchor(x.ConversationID),
 		})
 	}
@@ -74,7 +74,7 @@ func findCaller(turns []*turnView, subAgent *table.Exchange) *turnView {
 
 // readCaller returns a link to where the parent conversation's page lists this sub-agent's conversation. It returns nil
 // if there is no parent, or if the parent is missing or unreadable.
-func (c *conversationReader) readCaller(ctx context.Context, filter urlFilter) (*link, error) {
+func (c *conversationReader) readCaller(ctx context.Context, filter Filter) (*Link, error) {
 	id := c.totals.Latest.ParentConversationID
 	if id == "" {
 		return nil, nil
@@ -98,7 +98,7 @@ func (c *conversationReader) readCaller(ctx context.Context, filter urlFilter) (
 		return nil, err
 	}
 	heading, err := caller.readHeading(ctx)
-	return &link{Label: heading, URL: caller.pageURL(filter, turnPage(count.Exchanges)) + "#" + subAgentAnchor(c.id)}, err
+	return &Link{Label: heading, URL: caller.pageURL(filter, turnPage(count.Exchanges)) + "#" + subAgentAnchor(c.id)}, err
 }
 
 // elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.

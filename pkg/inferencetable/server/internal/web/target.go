@@ -52,13 +52,13 @@ func (f targetForm) IsAllowed(path string) bool {
 }
 
 // keepSubmitted shows a form again as it was submitted, except for the API key, with the error that it led to.
-func (f *targetForm) keepSubmitted(r *request, problem replayProblem) {
+func (f *targetForm) keepSubmitted(r *Request, problem replayProblem) {
 	f.URL, f.Model, f.AllowedPaths = r.PostFormValue("url"), r.PostFormValue("model"), r.PostForm[allowedPathField]
 	f.Problem = problem
 }
 
 // newTargetForm returns the form for a replay's target, prefilled with the server that answered x.
-func (s *comparePages) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
+func (s *comparePages) newTargetForm(r *Request, x *table.Exchange) (targetForm, error) {
 	models, err := s.store.Models(r.Context())
 	if err != nil {
 		return targetForm{}, fmt.Errorf("list models: %w", err)
@@ -91,12 +91,12 @@ func modelURL(models []table.Model, x *table.Exchange) string {
 }
 
 // recentModels returns up to 20 model names from the last day. It ignores errors, as the names are only suggestions.
-func (s *comparePages) recentModels(r *request) []string {
+func (s *comparePages) recentModels(r *Request) []string {
 	const maxModels = 20
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
 	defer cancel()
-	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.Now().Add(-day)}, "model")
+	counts, _ := table.CountBy(ctx, r.Querier, table.Filter{Since: s.Now().Add(-Day)}, "model")
 	var names []string
 	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
 		names = append(names, count.Values[0])
@@ -105,7 +105,7 @@ func (s *comparePages) recentModels(r *request) []string {
 }
 
 // parseTarget reads a submitted targetForm.
-func (s *comparePages) parseTarget(r *request) (replay.Endpoint, error) {
+func (s *comparePages) parseTarget(r *Request) (replay.Endpoint, error) {
 	if err := r.ParseForm(); err != nil {
 		return replay.Endpoint{}, table.Invalidf("cannot read the form, use the command below it instead: %w", err)
 	}

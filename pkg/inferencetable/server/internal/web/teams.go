@@ -67,37 +67,37 @@ type TeamOptions struct {
 // authenticate the user, and pass their groups in the header X-Forwarded-Groups, each as
 // "Basic BASE64(GROUP:PASSWORD)". The password is ignored.
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
-	authorize := func(r *http.Request) (viewer, error) {
+	authorize := func(r *http.Request) (Viewer, error) {
 		groups, err := userGroups(r, options)
 		if err != nil {
-			return viewer{}, err
+			return Viewer{}, err
 		}
-		user := viewer{groups: groups, teams: grantedTeams(groups, options.TeamsByGroup)}
+		user := Viewer{Groups: groups, Teams: grantedTeams(groups, options.TeamsByGroup)}
 		// The empty account is the operator's, so users without teams need another.
-		user.account = cmp.Or(strings.Join(user.teams, ","), ",")
-		if slices.Contains(user.teams, AllTeams) {
-			user.querier = table.WithoutDetails(querier)
+		user.Account = cmp.Or(strings.Join(user.Teams, ","), ",")
+		if slices.Contains(user.Teams, AllTeams) {
+			user.Querier = table.WithoutDetails(querier)
 		} else {
-			user.querier = table.Scoped(querier, table.Scope{TeamBy: options.TeamBy, Teams: user.teams})
+			user.Querier = table.Scoped(querier, table.Scope{TeamBy: options.TeamBy, Teams: user.Teams})
 		}
 		return user, nil
 	}
 
 	prefix := strings.TrimSuffix(options.ExternalURL.Path, "/")
-	s := newServer(siteOptions{
+	s := NewServer(siteOptions{
 		Authorize: authorize, PathPrefix: prefix,
 		Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
 	})
 
 	pages := &queryPages{Server: s, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
-	pages.addLosses = func(view *listView, r *request) { view.LostBodies = pages.lostBodies(r) }
+	pages.addLosses = func(view *listView, r *Request) { view.LostBodies = pages.lostBodies(r) }
 	pages.register()
 
-	denyReplays := func(http.ResponseWriter, *request) error {
+	denyReplays := func(http.ResponseWriter, *Request) error {
 		return fmt.Errorf("page %w: only the operator's web UI has replays", table.ErrNotFound)
 	}
-	for _, path := range []string{replaysPath, "/replay/", comparePath} {
-		s.handleRoute("GET "+path, route{handler: denyReplays, ownField: outcomeField})
+	for _, path := range []string{ReplaysPath, "/replay/", ComparePath} {
+		s.HandleRoute("GET "+path, Route{Handler: denyReplays, OwnField: OutcomeField})
 	}
 
 	mux := http.NewServeMux()

@@ -34,7 +34,7 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		}
 		start := float64(x.Time.Time().Sub(turns[0].Exchange.Time.Time()).Microseconds()) / 1000
 		model := timelineSpan{Turn: turn.Number, Class: "model", X: start, Width: float64(*x.DurationMS)}
-		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, formatDuration(x.DurationMS))
+		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, FormatDuration(x.DurationMS))
 		if x.HasFailed() && !x.IsCancelled() {
 			model.Class = "failed"
 		}
@@ -44,7 +44,7 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		if turn.ToolsMS != nil {
 			tools := timelineSpan{Turn: turn.Number, Class: "tools", X: start + model.Width}
 			tools.Width = float64(*turn.ToolsMS)
-			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, formatDuration(turn.ToolsMS))
+			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, FormatDuration(turn.ToolsMS))
 			spans = append(spans, tools)
 			busyMS += tools.Width
 		}

@@ -15,20 +15,21 @@ import (
 )
 
 const (
-	day = 24 * time.Hour
+	// Day is 24 hours.
+	Day = 24 * time.Hour
 	// defaultSince is the start of the time range if the URL specifies none.
 	defaultSince = "24h"
-	// allTime is the value of since for a range without a start.
-	allTime = "all"
-	// calendarLayout is the time format of an HTML input of the type datetime-local.
-	calendarLayout = "2006-01-02T15:04"
+	// AllTime is the value of since for a range without a start.
+	AllTime = "all"
+	// CalendarLayout is the time format of an HTML input of the type datetime-local.
+	CalendarLayout = "2006-01-02T15:04"
 )
 
 // relativeTime matches a duration before now, which is the same in every time zone.
 var relativeTime = regexp.MustCompile(`^(\d+[smhd])+$`)
 
-// timeRange is the period of a page. Since and Until are zero if it has no such bound.
-type timeRange struct {
+// TimeRange is the period of a page. Since and Until are zero if it has no such bound.
+type TimeRange struct {
 	Since, Until time.Time
 	// since and until are the URL parameters. They select the same rows in every time zone, and are both empty for the
 	// default range.
@@ -50,7 +51,7 @@ func rangeParameters(parameters url.Values) url.Values {
 }
 
 // parseTimeRange parses the time range for all pages. A time without an offset is in now's time zone.
-func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
+func parseTimeRange(parameters url.Values, now time.Time) (TimeRange, error) {
 	bounds := rangeParameters(parameters)
 	isDefault := len(bounds) == 0
 	if isDefault {
@@ -62,11 +63,11 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 			bounds[name] = append(bounds[name], values...)
 		}
 	}
-	if bounds.Get(table.SinceParameter) == allTime {
+	if bounds.Get(table.SinceParameter) == AllTime {
 		bounds.Del(table.SinceParameter)
 	}
 	filter, err := table.ParseFilter(bounds, now)
-	period := timeRange{Since: filter.Since, Until: filter.Until}
+	period := TimeRange{Since: filter.Since, Until: filter.Until}
 	if err != nil || isDefault {
 		return period, err
 	}
@@ -80,7 +81,7 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 	}
 	period.since, period.until = formatBound(filter.Since, written, now), formatBound(filter.Until, written, now)
 	if period.since == "" && period.until == "" {
-		period.since = allTime
+		period.since = AllTime
 	}
 	return period, nil
 }
@@ -106,14 +107,14 @@ func formatBound(bound time.Time, written []string, now time.Time) string {
 }
 
 // parameters returns the range as URL parameters.
-func (t timeRange) parameters() url.Values {
+func (t TimeRange) parameters() url.Values {
 	parameters := url.Values{table.SinceParameter: {t.since}, table.UntilParameter: {t.until}}
 	maps.DeleteFunc(parameters, func(_ string, values []string) bool { return values[0] == "" })
 	return parameters
 }
 
 // describe formats the range. It omits the current year, an end date that equals the start date, and zero seconds.
-func (t timeRange) describe(now time.Time) string {
+func (t TimeRange) describe(now time.Time) string {
 	since, until := t.Since.In(now.Location()), t.Until.In(now.Location())
 	clock := "15:04"
 	if !relativeTime.MatchString(t.since) && since.Second()+until.Second() != 0 && until.Sub(since).Abs() < time.Hour {
@@ -142,7 +143,7 @@ func (t timeRange) describe(now time.Time) string {
 // rangePicker is the view of the menu that chooses the range.
 type rangePicker struct {
 	Label, Zone string
-	Presets     []link
+	Presets     []Link
 	// Since and Until prefill the date inputs, in the time zone Zone.
 	Since, Until string
 	// Action is the path to which the form is submitted. Hidden holds the other URL parameters, which it preserves.
@@ -150,25 +151,25 @@ type rangePicker struct {
 	Hidden url.Values
 }
 
-func newRangePicker(filter urlFilter, now time.Time) rangePicker {
+func newRangePicker(filter Filter, now time.Time) rangePicker {
 	picker := rangePicker{
-		Label:  filter.period.describe(now),
+		Label:  filter.Period.describe(now),
 		Zone:   now.Location().String(),
-		Until:  filter.bounded(now).Until.Add(time.Minute - 1).In(now.Location()).Format(calendarLayout),
-		Action: filter.page,
-		Hidden: filter.query(table.SinceParameter, "", table.UntilParameter, "", table.TimeColumn.Name, ""),
+		Until:  filter.Bounded(now).Until.Add(time.Minute - 1).In(now.Location()).Format(CalendarLayout),
+		Action: filter.Page,
+		Hidden: filter.Query(table.SinceParameter, "", table.UntilParameter, "", table.TimeColumn.Name, ""),
 	}
-	if !filter.period.Since.IsZero() {
-		picker.Since = filter.period.Since.In(now.Location()).Format(calendarLayout)
+	if !filter.Period.Since.IsZero() {
+		picker.Since = filter.Period.Since.In(now.Location()).Format(CalendarLayout)
 	}
 
 	for _, preset := range rangePresets(now) {
-		bounds := timeRange{since: preset.since, until: preset.until}.parameters()
+		bounds := TimeRange{since: preset.since, until: preset.until}.parameters()
 		period, _ := parseTimeRange(bounds, now) // The presets are valid.
-		entry := link{
+		entry := Link{
 			Label:     preset.label,
-			URL:       filter.url(filter.page, table.SinceParameter, preset.since, table.UntilParameter, preset.until),
-			IsCurrent: period.Since.Equal(filter.period.Since) && period.Until.Equal(filter.period.Until),
+			URL:       filter.URL(filter.Page, table.SinceParameter, preset.since, table.UntilParameter, preset.until),
+			IsCurrent: period.Since.Equal(filter.Period.Since) && period.Until.Equal(filter.Period.Until),
 		}
 		if entry.IsCurrent {
 			picker.Label = entry.Label
@@ -190,7 +191,7 @@ func rangePresets(now time.Time) []rangePreset {
 		{"Last 24 hours", defaultSince, ""},
 		{"Last 7 days", "7d", ""},
 		{"Last 30 days", "30d", ""},
-		{"All time", allTime, ""},
+		{"All time", AllTime, ""},
 		{"Today", midnight(0, now.Day()), ""},
 		{"Yesterday", midnight(0, now.Day()-1), midnight(0, now.Day())},
 		{"This month", midnight(0, 1), ""},

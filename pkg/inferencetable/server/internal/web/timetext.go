@@ -33,7 +33,7 @@ func expandTypedRange(typed string, now time.Time) url.Values {
 	text := strings.Join(strings.Fields(strings.ToLower(strings.Trim(typed, `"`))), " ")
 	for _, preset := range rangePresets(now) {
 		if strings.EqualFold(text, preset.label) {
-			return timeRange{since: preset.since, until: preset.until}.parameters()
+			return TimeRange{since: preset.since, until: preset.until}.parameters()
 		}
 	}
 	if end, isEnd := strings.CutPrefix(text, "until "); isEnd {
@@ -94,11 +94,11 @@ func resolvePrinted(text string, now, start time.Time) string {
 		parsed = parsed.AddDate(0, 0, -1)
 	}
 	// A row prints no year, and cannot be from the future.
-	if earlier := parsed.AddDate(-1, 0, 0); year == "" && parsed.After(now.Add(day)) && earlier.After(start) {
+	if earlier := parsed.AddDate(-1, 0, 0); year == "" && parsed.After(now.Add(Day)) && earlier.After(start) {
 		parsed = earlier
 	}
 	// A range such as 23:00 to 01:00 ends on the next day. If that made it most of a day, its ends are rather swapped.
-	if next := parsed.AddDate(0, 0, 1); dayOfMonth == "" && parsed.Before(start) && next.Sub(start) < day/2 {
+	if next := parsed.AddDate(0, 0, 1); dayOfMonth == "" && parsed.Before(start) && next.Sub(start) < Day/2 {
 		parsed = next
 	}
 	switch localName, _ := parsed.Zone(); {
@@ -112,11 +112,11 @@ func resolvePrinted(text string, now, start time.Time) string {
 }
 
 // handleRangeCheck lets app.js check a typed range before it leaves the page. The route has already parsed it.
-func handleRangeCheck(w http.ResponseWriter, _ *request) error {
+func handleRangeCheck(w http.ResponseWriter, _ *Request) error {
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-func renderRangeError(w http.ResponseWriter, _ *request, err error) {
+func renderRangeError(w http.ResponseWriter, _ *Request, err error) {
 	http.Error(w, err.Error(), http.StatusBadRequest)
 }

@@ -43,27 +43,27 @@ const (
 )
 
 // withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
-func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
-	return func(w http.ResponseWriter, r *request) error {
-		r.filter.page, r.filter.options = usagePath, url.Values{}
+func withUsageFilter(handler func(http.ResponseWriter, *Request) error) func(http.ResponseWriter, *Request) error {
+	return func(w http.ResponseWriter, r *Request) error {
+		r.Filter.Page, r.Filter.Options = UsagePath, url.Values{}
 		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
-				r.filter.options.Set(name, value)
+				r.Filter.Options.Set(name, value)
 			}
 		}
 		if names := r.URL.Query()[compareParameter]; len(names) == 2 { // The page's form has a menu for each side.
-			r.filter.options.Set(compareParameter, strings.Join(names, ","))
+			r.Filter.Options.Set(compareParameter, strings.Join(names, ","))
 		}
-		if len(r.filter.options.Encode()) > maxFilterBytes {
-			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
+		if len(r.Filter.Options.Encode()) > MaxFilterBytes {
+			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, MaxFilterBytes)
 		}
 		// Ignoring this parameter would give a download whose rows count some requests twice.
 		if r.URL.Query().Get("_count_once") == "true" {
 			return table.Invalidf("unknown parameter _count_once: name the hop that is not billed, as in %s=service=gateway",
 				table.WithoutParameter)
 		}
-		r.filter.Filter = r.filter.bounded(r.now)
-		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
+		r.Filter.Filter = r.Filter.Bounded(r.Now)
+		ctx, cancel, err := r.ChooseEngine(&r.Filter.Filter, usageTimeout)
 		defer cancel()
 		if err != nil {
 			return err
@@ -73,16 +73,16 @@ func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(htt
 	}
 }
 
-func (s *queryPages) newUsageQuery(r *request, by string) usage.Query {
+func (s *queryPages) newUsageQuery(r *Request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
 	return usage.Query{
-		Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices,
+		Filter: r.Filter.Filter, By: fields, TimeZone: r.Now.Location().String(), Prices: s.prices,
 		SeparatesEmptyBodies: true,
 	}
 }
 
-func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *request) error {
-	query := s.newUsageQuery(r, r.filter.options.Get(byParameter))
+func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *Request) error {
+	query := s.newUsageQuery(r, r.Filter.Options.Get(byParameter))
 	query.Step = table.Step(r.URL.Query().Get(stepParameter))
 	if query.Step != "" && query.Filter.Since.IsZero() {
 		axis, err := newTimeAxis(r.Context(), r, query.Filter)
@@ -91,12 +91,12 @@ func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		}
 		query.Filter.Since = axis.Since
 	}
-	report, err := usage.NewReport(r.Context(), r.querier, query)
+	report, err := usage.NewReport(r.Context(), r.Querier, query)
 	if err == nil {
 		err = s.checkGrouping(r, report)
 	}
 	if err == nil {
-		report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, r.filter.Filter)
+		report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.Querier, r.Filter.Filter)
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	if len(report.Removals) > 0 {
 		name += "-rows-removed"
 	}
-	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
+	SetAttachment(w, "text/csv; charset=utf-8", name+".csv")
 	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w, report.Warnings()...); err != nil {
@@ -125,7 +125,7 @@ type usageView struct {
 	Form filterForm
 	// By is the grouping, as the user would type it.
 	By        string
-	Groupings []link
+	Groupings []Link
 	// Parameters are preserved when the user submits another grouping or comparison.
 	Parameters url.Values
 	// Error is shown instead of the results. The filter and groupings stay visible, so that the user can correct them.
@@ -138,7 +138,7 @@ type usageView struct {
 	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
 	LossesURL string
 	// HopLinks count at the outer and at the inner hop, or show each hop again.
-	HopLinks []link
+	HopLinks []Link
 	// LeftOutNote and TotalCaveats stand beside the totals.
 	LeftOutNote  string
 	TotalCaveats []string
@@ -150,24 +150,24 @@ type usageView struct {
 	OmittedRows int
 
 	Comparison   *comparisonSummary
-	CompareLinks []link
-	Downloads    []link
+	CompareLinks []Link
+	Downloads    []Link
 }
 
 // measureTab shows the total of a measure, and leads to its chart.
 type measureTab struct {
-	link
+	Link
 	Total measureCell
 }
 
 type usageRow struct {
 	// Series gives the row's color in the chart.
 	Series chartSeries
-	Name   link
+	Name   Link
 	Cells  []measureCell
 }
 
-func (s *queryPages) handleUsage(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleUsage(w http.ResponseWriter, r *Request) error {
 	attributes, err := listRecentAttributes(r)
 	if err != nil {
 		return err
@@ -180,50 +180,50 @@ func (s *queryPages) handleUsage(w http.ResponseWriter, r *request) error {
 		teamField = attributeField(s.teamBy)
 	}
 	attributes = attributes[:min(len(attributes), maxUsageAttributes)]
-	query := s.newUsageQuery(r, cmp.Or(r.filter.options.Get(byParameter), teamField))
+	query := s.newUsageQuery(r, cmp.Or(r.Filter.Options.Get(byParameter), teamField))
 
-	view := usageView{Form: newFilterForm(r.filter, attributes), By: strings.Join(query.By, ",")}
-	view.Groupings = newGroupings(r.filter, query.By, teamField, attributes)
+	view := usageView{Form: newFilterForm(r.Filter, attributes), By: strings.Join(query.By, ",")}
+	view.Groupings = newGroupings(r.Filter, query.By, teamField, attributes)
 	view.Parameters = r.URL.Query()
 	view.Parameters.Del(byParameter)
 	view.Parameters.Del(compareParameter)
 
 	status := http.StatusOK
 	if err := s.queryUsage(r, query, &view); err != nil {
-		status, view.Error = statusCode(err), s.fragmentError(err)
+		status, view.Error = StatusCode(err), s.FragmentError(err)
 	}
-	s.renderPage(w, r, status, "Usage", "usage.html", view)
+	s.RenderPage(w, r, status, "Usage", "usage.html", view)
 	return nil
 }
 
 // listRecentAttributes returns the attributes of the matching requests on the period's last UTC day with traffic, and
 // on the day before. If no request of those days matches, it returns the attributes of all their requests.
-func listRecentAttributes(r *request) ([]string, error) {
-	ctx, filter := r.Context(), r.filter.Filter
+func listRecentAttributes(r *Request) ([]string, error) {
+	ctx, filter := r.Context(), r.Filter.Filter
 	if filter.Engine == table.EngineTrino {
-		return r.querier.MetadataKeys(ctx, filter)
+		return r.Querier.MetadataKeys(ctx, filter)
 	}
 	period := table.Filter{Since: filter.Since, Until: filter.Until}
 	latest := table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1}
-	for x, err := range table.SkipUnreadable(r.querier.Select(ctx, latest), nil) {
+	for x, err := range table.SkipUnreadable(r.Querier.Select(ctx, latest), nil) {
 		if err != nil {
 			return nil, err
 		}
 		// Start at midnight, so that the query covers whole files and can use their cached results.
-		if since := x.Time.Time().Truncate(day).Add(-day); since.After(period.Since) {
+		if since := x.Time.Time().Truncate(Day).Add(-Day); since.After(period.Since) {
 			filter.Since, period.Since = since, since
 		}
 	}
-	if attributes, err := r.querier.MetadataKeys(ctx, filter); err != nil || len(attributes) > 0 {
+	if attributes, err := r.Querier.MetadataKeys(ctx, filter); err != nil || len(attributes) > 0 {
 		return attributes, err
 	}
-	if matches, err := table.Count(ctx, r.querier, filter); err != nil || matches.Exchanges > 0 {
+	if matches, err := table.Count(ctx, r.Querier, filter); err != nil || matches.Exchanges > 0 {
 		return nil, err
 	}
-	return r.querier.MetadataKeys(ctx, period)
+	return r.Querier.MetadataKeys(ctx, period)
 }
 
-func newGroupings(filter urlFilter, by []string, teamField string, attributes []string) []link {
+func newGroupings(filter Filter, by []string, teamField string, attributes []string) []Link {
 	names := []string{teamField, "model"}
 	if teamField != "model" {
 		names = append(names, teamField+",model")
@@ -235,18 +235,18 @@ func newGroupings(filter urlFilter, by []string, teamField string, attributes []
 	current := strings.Join(by, ",")
 	names = append(names, current)
 
-	var links []link
+	var links []Link
 	for i, name := range names {
 		if slices.Index(names, name) == i {
-			target := filter.url(usagePath, byParameter, name, compareParameter, "")
-			links = append(links, link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
+			target := filter.URL(UsagePath, byParameter, name, compareParameter, "")
+			links = append(links, Link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
 		}
 	}
 	return links
 }
 
 // queryUsage runs the usage query, and fills view with its results.
-func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) error {
+func (s *queryPages) queryUsage(r *Request, query usage.Query, view *usageView) error {
 	if len(query.By) == 0 {
 		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
 	}
@@ -256,14 +256,14 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 	}
 	timeline := axis.divide(query)
 	query.KeepsLargest = true
-	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
+	report, err := usage.NewReportWithTimeline(r.Context(), r.Querier, query, timeline)
 	if err == nil {
 		err = s.checkGrouping(r, report)
 	}
 	if err != nil {
 		return adviseOnTimeGrouping(err, query.By)
 	}
-	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
+	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.Querier, query.Filter); err != nil {
 		return err
 	}
 	view.EngineNote, view.Warnings = report.EngineNote(), report.Warnings()
@@ -271,7 +271,7 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 		view.Warnings = append(view.Warnings, warning)
 	}
 	if report.LossWarning() != "" && s.IsOperator() {
-		view.LossesURL = usageLossesURL(r.filter)
+		view.LossesURL = usageLossesURL(r.Filter)
 	}
 	if len(report.Rows) == 0 {
 		return nil
@@ -279,12 +279,12 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 	view.LeftOutNote, view.TotalCaveats = report.LeftOutNote(), report.TotalCaveats()
 	isCaveat := func(warning string) bool { return slices.Contains(view.TotalCaveats, warning) }
 	view.Warnings = slices.DeleteFunc(view.Warnings, isCaveat)
-	view.HopLinks = newHopLinks(report, r.filter)
+	view.HopLinks = newHopLinks(report, r.Filter)
 
 	measures := s.usageMeasures(report.Total)
-	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
+	measure := s.chooseMeasure(measures, r.Filter.Options.Get(measureParameter), report.Total)
 	for _, m := range measures {
-		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name)}
+		tab := measureTab{Link: r.Filter.Link(m.Label, measureParameter, m.Name)}
 		if report.HasTotal() {
 			tab.Total = newMeasureCell(m, report.Total)
 		}
@@ -292,22 +292,22 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 		view.Measures = append(view.Measures, tab)
 	}
 	rankGroups(report.Rows, measure)
-	s.addUsageTable(view, report, r.filter)
+	s.addUsageTable(view, report, r.Filter)
 	if view.Chart, err = queryUsageChart(r, axis, report, measure); err != nil {
 		return err
 	}
 
 	by := strings.Join(query.By, ",")
 	view.Chart.GroupBy = by // Without the fields of the hops, which the user has not chosen.
-	const downloadPath = usagePath + "/download.csv"
-	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
-	if axis.Until.Sub(axis.Since) > 2*day {
+	const downloadPath = UsagePath + "/download.csv"
+	view.Downloads = []Link{{Label: "Download CSV", URL: r.Filter.URL(downloadPath, byParameter, by)}}
+	if axis.Until.Sub(axis.Since) > 2*Day {
 		step := table.Day
 		if axis.step == table.Month {
 			step = table.Month
 		}
-		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
-		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
+		target := r.Filter.URL(downloadPath, byParameter, by, stepParameter, string(step))
+		view.Downloads = append(view.Downloads, Link{Label: "CSV per " + string(step), URL: target})
 	}
 
 	if report.OmittedRows > 0 {
@@ -316,13 +316,13 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 
 	field := query.By[len(query.By)-1]
 	if field != "revision" {
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+		target := r.Filter.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
 			compareParameter, "", table.WithoutParameter, "") // The hop that a bill leaves out has Revisions too.
-		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
+		view.CompareLinks = []Link{{Label: "Compare Revisions", URL: target}}
 	}
-	values := r.filter.options.Get(compareParameter)
+	values := r.Filter.Options.Get(compareParameter)
 	if field != "revision" && values == "" {
-		view.CompareLinks = append(view.CompareLinks, r.filter.link("Compare by "+field, compareParameter, "true"))
+		view.CompareLinks = append(view.CompareLinks, r.Filter.Link("Compare by "+field, compareParameter, "true"))
 		return nil
 	}
 	view.Comparison, err = queryComparison(r, query, values)
@@ -330,8 +330,8 @@ func (s *queryPages) queryUsage(r *request, query usage.Query, view *usageView) 
 }
 
 // checkGrouping fails for a misspelled attribute. The page itself offers the team's, even if no request has it.
-func (s *queryPages) checkGrouping(r *request, report *usage.Report) error {
-	return report.CheckFields(r.Context(), r.querier, attributeField(s.teamBy))
+func (s *queryPages) checkGrouping(r *Request, report *usage.Report) error {
+	return report.CheckFields(r.Context(), r.Querier, attributeField(s.teamBy))
 }
 
 // adviseOnTimeGrouping replaces the error about a field such as day with the remedies that the page offers.
@@ -349,19 +349,19 @@ func adviseOnTimeGrouping(err error, by []string) error {
 }
 
 // usageLossesURL leads to the missing events of a report, to which only the conditions on the service apply.
-func usageLossesURL(filter urlFilter) string {
-	losses := urlFilter{period: filter.period, parameters: url.Values{}}
-	for name, values := range filter.parameters {
+func usageLossesURL(filter Filter) string {
+	losses := Filter{Period: filter.Period, Parameters: url.Values{}}
+	for name, values := range filter.Parameters {
 		if field := table.ParameterComparison(name, "").Field; field == "namespace" || field == "service" {
-			losses.parameters[name] = values
+			losses.Parameters[name] = values
 		}
 	}
-	return losses.url(lossesPath)
+	return losses.URL(lossesPath)
 }
 
 // addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
 // series, because a row's index selects its color.
-func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
+func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter Filter) {
 	columns := s.usageColumns(report)
 	cells := func(totals usage.Totals) (row []measureCell) {
 		for _, column := range columns {
@@ -374,7 +374,7 @@ func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter
 	for _, column := range columns {
 		view.Headers = append(view.Headers, newUsageHeader(filter, column.Label, "-"+column.Label))
 	}
-	ranks := orderUsageRows(report.Rows, groupLabel, columns, filter.options.Get(orderParameter))
+	ranks := orderUsageRows(report.Rows, groupLabel, columns, filter.Options.Get(orderParameter))
 	for _, rank := range ranks[:min(len(ranks), maxUsageRows)] {
 		row := report.Rows[rank]
 		series := chartSeries{Class: "series-others"}
@@ -389,18 +389,18 @@ func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter
 	}
 }
 
-func newGroupLink(report *usage.Report, row usage.Row) link {
-	return link{Label: formatGroup(row.Values), URL: requestsURL(report.RequestsFilter(row))}
+func newGroupLink(report *usage.Report, row usage.Row) Link {
+	return Link{Label: formatGroup(row.Values), URL: requestsURL(report.RequestsFilter(row))}
 }
 
-func newHopLinks(report *usage.Report, filter urlFilter) (links []link) {
+func newHopLinks(report *usage.Report, filter Filter) (links []Link) {
 	for _, choice := range report.HopChoices() {
-		query := filter.query()
+		query := filter.Query()
 		query[table.WithoutParameter] = report.Filter.Excluding(choice.Exclusions...).Values()[table.WithoutParameter]
-		links = append(links, newFilterLink("Count at the "+choice.Name+" hop", usagePath+"?"+query.Encode(), false))
+		links = append(links, NewFilterLink("Count at the "+choice.Name+" hop", UsagePath+"?"+query.Encode(), false))
 	}
 	if len(filter.Exclusions) > 0 {
-		links = append(links, filter.link("Show each hop", table.WithoutParameter, ""))
+		links = append(links, filter.Link("Show each hop", table.WithoutParameter, ""))
 	}
 	return links
 }
@@ -409,10 +409,10 @@ func newHopLinks(report *usage.Report, filter urlFilter) (links []link) {
 func requestsURL(filter table.Filter) string {
 	parameters := filter.Values()
 	if filter.Since.IsZero() && filter.Until.IsZero() {
-		parameters.Set(table.SinceParameter, allTime)
+		parameters.Set(table.SinceParameter, AllTime)
 	}
 	query := parameters.Encode()
-	if len(query) > maxFilterBytes {
+	if len(query) > MaxFilterBytes {
 		return ""
 	}
 	return "/?" + query

@@ -42,13 +42,13 @@ type usageChart struct {
 // omittedGroups counts the groups that a chart leaves out. Highest is the one with the highest Value, if that is known.
 type omittedGroups struct {
 	Count   int
-	Highest link
+	Highest Link
 	Value   string
 }
 
 // revisionMark is the first request of a Revision. Its link compares the Revisions of the service.
 type revisionMark struct {
-	link `json:"-"`
+	Link `json:"-"`
 	Time time.Time `json:"-"`
 	// At is the mark's position on the time axis, and Number is its label. Nearby marks share a position and number.
 	At     time.Time `json:"at"`
@@ -56,7 +56,7 @@ type revisionMark struct {
 }
 
 // queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
-func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
+func queryUsageChart(r *Request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
 	view.NeedsPrice = measure.Name == usage.Cost("").Name
 	view.Name = measure.Label + " by " + strings.Join(report.By, " and ")
@@ -71,7 +71,7 @@ func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure u
 
 // querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
 // group. Hops get lines too, because a stack would add them up. It also fills the tables.
-func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
+func (c *usageChart) querySeries(r *Request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
 	query.IgnoresHops, query.KeepsLargest = true, false
 	groups := len(report.Rows) + report.OmittedRows
@@ -84,7 +84,7 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 	all := report.Timeline
 	var err error
 	if all == nil {
-		if all, err = c.Axis.report(r.Context(), r.querier, queryOfAll); err != nil {
+		if all, err = c.Axis.report(r.Context(), r.Querier, queryOfAll); err != nil {
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		steps := all
 		if hasManyGroups {
 			query.Filter = report.RowFilter(row)
-			if steps, err = c.Axis.report(r.Context(), r.querier, query); err != nil {
+			if steps, err = c.Axis.report(r.Context(), r.Querier, query); err != nil {
 				return err
 			}
 		}
@@ -128,10 +128,10 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		}
 	}
 
-	requests := r.filter
+	requests := r.Filter
 	if report.Total.EmptyBodies > 0 && report.Total.Requests > 0 {
-		requests.parameters = maps.Clone(requests.parameters)
-		requests.parameters["request_bytes!"] = append(slices.Clip(requests.parameters["request_bytes!"]), "0")
+		requests.Parameters = maps.Clone(requests.Parameters)
+		requests.Parameters["request_bytes!"] = append(slices.Clip(requests.Parameters["request_bytes!"]), "0")
 	}
 	c.Table = newChartTable(requests, c.chart)
 	if days != nil {
@@ -141,10 +141,10 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 }
 
 // listNewRevisions returns the Revisions of a report that had no request at all in the days before the period.
-func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisions []table.Group, err error) {
+func (c *usageChart) listNewRevisions(r *Request, report *usage.Report) (revisions []table.Group, err error) {
 	list := func(filter table.Filter) ([]table.Group, error) {
 		query := table.AggregateQuery{Filter: filter, GroupBy: usage.RevisionFields, Limit: table.MaxGroups}
-		result, err := r.querier.Aggregate(r.Context(), query)
+		result, err := r.Querier.Aggregate(r.Context(), query)
 		return result.Groups, err
 	}
 	revisions = slices.Clone(report.Revisions)
@@ -154,9 +154,9 @@ func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisio
 	revisions = slices.DeleteFunc(revisions, func(group table.Group) bool { return group.Values[2] == "" })
 
 	// Check the previous day first. That usually shows that no Revision is new, which saves reading a month.
-	midnight := c.Axis.Since.Truncate(day)
+	midnight := c.Axis.Since.Truncate(Day)
 	for _, period := range []table.Filter{
-		{Since: midnight.Add(-day), Until: midnight, Engine: report.Filter.Engine},
+		{Since: midnight.Add(-Day), Until: midnight, Engine: report.Filter.Engine},
 		{Since: c.Axis.Since.AddDate(0, 0, -newRevisionDays), Until: c.Axis.Since, Engine: table.EngineAuto},
 	} {
 		if err != nil || len(revisions) == 0 {
@@ -175,7 +175,7 @@ func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisio
 }
 
 // markRevisions marks the first request of each new Revision, whether or not that request matches the filter.
-func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
+func (c *usageChart) markRevisions(r *Request, report *usage.Report) error {
 	revisions, err := c.listNewRevisions(r, report)
 	if err != nil {
 		return err
@@ -200,17 +200,17 @@ func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
 		for i, value := range revision.Values {
 			filter = filter.With(usage.RevisionFields[i], value)
 		}
-		first, err := usage.FindFirstRequest(r.Context(), r.querier, filter)
+		first, err := usage.FindFirstRequest(r.Context(), r.Querier, filter)
 		if err != nil {
 			return err
 		}
 		if first.IsZero() {
 			continue
 		}
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+		target := r.Filter.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
 			"namespace", revision.Values[0], "service", revision.Values[1], "revision", "", compareParameter, "")
-		name := link{Label: formatGroup(revision.Values[2:]), URL: target}
-		c.Marks = append(c.Marks, revisionMark{link: name, Time: first})
+		name := Link{Label: formatGroup(revision.Values[2:]), URL: target}
+		c.Marks = append(c.Marks, revisionMark{Link: name, Time: first})
 	}
 	slices.SortFunc(c.Marks, func(a, b revisionMark) int { return a.Time.Compare(b.Time) })
 	minDistance := c.Axis.Until.Sub(c.Axis.Since) / maxMarkNumbers

@@ -53,13 +53,13 @@ type phaseRow struct {
 }
 
 // queryComparison compares the values of the query's last field. names is the value of [compareParameter].
-func queryComparison(r *request, query usage.Query, names string) (*comparisonSummary, error) {
+func queryComparison(r *Request, query usage.Query, names string) (*comparisonSummary, error) {
 	if names == "true" {
 		names = ""
 	}
 	baseline, candidate, _ := strings.Cut(names, ",")
 	candidate = strings.TrimSpace(candidate)
-	comparison, err := compare.New(r.Context(), r.querier, query, baseline, candidate, r.now)
+	comparison, err := compare.New(r.Context(), r.Querier, query, baseline, candidate, r.Now)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func queryComparison(r *request, query usage.Query, names string) (*comparisonSu
 	}
 	summary.OmittedPairs = len(comparison.Pairs) - len(summary.Pairs)
 	if names != "" {
-		summary.AllURL = r.filter.url(usagePath, compareParameter, "true")
+		summary.AllURL = r.Filter.URL(UsagePath, compareParameter, "true")
 	} else if len(comparison.Pairs) > 0 {
 		baseline, candidate = comparison.Pairs[0].Baseline.Value, comparison.Pairs[0].Candidate.Value
 	}
@@ -91,7 +91,7 @@ func queryComparison(r *request, query usage.Query, names string) (*comparisonSu
 	return summary, nil
 }
 
-func newPairView(r *request, field string, pair compare.Pair) (view pairView, err error) {
+func newPairView(r *Request, field string, pair compare.Pair) (view pairView, err error) {
 	view = pairView{Pair: pair, PhaseColumns: compare.PhaseMeasures}
 	rows, omitted := pair.PhaseRows()
 	view.OmittedPhases = omitted
@@ -110,7 +110,7 @@ func newPairView(r *request, field string, pair compare.Pair) (view pairView, er
 }
 
 // newRolloutCharts draws the timeline on which the verdict is based, so it needs no query. The pair must have a phase.
-func newRolloutCharts(r *request, pair compare.Pair) ([]chart, error) {
+func newRolloutCharts(r *Request, pair compare.Pair) ([]chart, error) {
 	period := table.Filter{Since: pair.Phases[0].Since, Until: pair.Phases[len(pair.Phases)-1].Until}
 	// The baseline may have served alone for weeks, which would leave no space for the rollout.
 	if len(pair.Phases) > 1 && pair.Phases[0].Served == compare.OnlyBaseline {

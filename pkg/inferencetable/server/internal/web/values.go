@@ -24,14 +24,14 @@ type valuesView struct {
 	// Omitted counts the values that the menu does not list. It is a lower bound if IsTruncated is true.
 	Omitted     int
 	IsTruncated bool
-	Unreadable  unreadableView
+	Unreadable  UnreadableView
 	Error       string
 	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 }
 
 type valueOption struct {
-	link
+	Link
 	Exchanges int
 }
 
@@ -52,18 +52,18 @@ func splitTools(sets []table.Group) []table.Group {
 }
 
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
-func (s *queryPages) handleValues(w http.ResponseWriter, r *request) error {
+func (s *queryPages) handleValues(w http.ResponseWriter, r *Request) error {
 	field := r.PathValue("field")
-	filter := r.filter.bounded(r.now).With(field, "")
+	filter := r.Filter.Bounded(r.Now).With(field, "")
 	groupBy := field
 	if columns := table.ParseField(field).Columns; len(columns) > 1 {
 		groupBy = columns[0].Name
 	}
-	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
+	ctx, cancel, err := r.ChooseEngine(&filter, aggregationTimeout)
 	defer cancel()
 	var counts table.Aggregation
 	if err == nil {
-		counts, err = table.CountBy(ctx, r.querier, filter, groupBy)
+		counts, err = table.CountBy(ctx, r.Querier, filter, groupBy)
 	}
 
 	if field == table.ToolField {
@@ -72,27 +72,27 @@ func (s *queryPages) handleValues(w http.ResponseWriter, r *request) error {
 
 	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]
 	view := valuesView{
-		Options:       []valueOption{{link: r.filter.anyValueLink(field)}},
+		Options:       []valueOption{{Link: r.Filter.AnyValueLink(field)}},
 		Omitted:       len(counts.Groups) - len(shown),
 		IsTruncated:   len(counts.Others) > 0,
-		CompleteUntil: completeUntil(counts),
-		Unreadable:    newUnreadableView(counts.Unreadable),
+		CompleteUntil: CompleteUntil(counts),
+		Unreadable:    NewUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {
-		option := valueOption{link: r.filter.toggle(field, count.Values[0]), Exchanges: count.Exchanges}
+		option := valueOption{Link: r.Filter.Toggle(field, count.Values[0]), Exchanges: count.Exchanges}
 		if field == table.ScorePrefix+thumbName {
 			option.Label = cmp.Or(thumbLabels[option.Label], option.Label)
 		}
 		view.Options = append(view.Options, option)
 	}
 	if err != nil {
-		view.Error = s.fragmentError(err)
+		view.Error = s.FragmentError(err)
 	}
-	s.render(w, http.StatusOK, "values.html", view)
+	s.Render(w, http.StatusOK, "values.html", view)
 	return nil
 }
 
 // renderMenuError says in a menu what is wrong with the text of the search box.
-func (s *queryPages) renderMenuError(w http.ResponseWriter, _ *request, err error) {
-	s.render(w, http.StatusBadRequest, "values.html", valuesView{Error: err.Error()})
+func (s *queryPages) renderMenuError(w http.ResponseWriter, _ *Request, err error) {
+	s.Render(w, http.StatusBadRequest, "values.html", valuesView{Error: err.Error()})
 }
