@@ -75,5 +75,5 @@ license requires no notice, and uPlot.
 TEXT
 {
   list_packages | sort -u | list_files
-  echo 'github.com/leeoniya/uPlot/LICENSE|pkg/inferencetable/server/internal/web/static/uplot.LICENSE'
+  echo 'github.com/leeoniya/uPlot/LICENSE|pkg/inferencetable/server/internal/web/site/static/uplot.LICENSE'
 } | sort -u | print_files

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -44,7 +45,7 @@ func requestBody(x *table.Exchange) body {
 	return body{
 		Name:        "request",
 		Title:       "Request",
-		URL:         ExchangePath(x.Key()) + "/request",
+		URL:         site.ExchangePath(x.Key()) + "/request",
 		ContentType: x.RequestType,
 		Size:        x.RequestBytes,
 		Omitted:     x.RequestOmitted,
@@ -59,7 +60,7 @@ func responseBody(x *table.Exchange) body {
 	return body{
 		Name:        "response",
 		Title:       "Response",
-		URL:         ExchangePath(x.Key()) + "/response",
+		URL:         site.ExchangePath(x.Key()) + "/response",
 		ContentType: x.ResponseType,
 		Size:        x.ResponseBytes,
 		Omitted:     x.ResponseOmitted,
@@ -76,7 +77,7 @@ func (b body) IsBinary() bool {
 }
 
 // loadBody loads the request or response body that the URL path selects.
-func loadBody(r *Request) (body, error) {
+func loadBody(r *site.Request) (body, error) {
 	x, err := r.Exchange()
 	if err != nil {
 		return body{}, err
@@ -92,18 +93,18 @@ func loadBody(r *Request) (body, error) {
 }
 
 // handleBodyDownload serves a body as an attachment, so that the browser never interprets it.
-func handleBodyDownload(w http.ResponseWriter, r *Request) error {
+func handleBodyDownload(w http.ResponseWriter, r *site.Request) error {
 	b, err := loadBody(r)
 	if err != nil {
 		return err
 	}
-	SetAttachment(w, "application/octet-stream", BodyFileName(b.Name, b.text, b.binary))
+	site.SetAttachment(w, "application/octet-stream", site.BodyFileName(b.Name, b.text, b.binary))
 	_, _ = io.WriteString(w, b.text)
 	_, _ = w.Write(b.binary)
 	return nil
 }
 
-func handleBodyImage(w http.ResponseWriter, r *Request) error {
+func handleBodyImage(w http.ResponseWriter, r *site.Request) error {
 	b, err := loadBody(r)
 	if err != nil {
 		return err
@@ -126,7 +127,7 @@ type bodyView struct {
 	IsTruncated bool
 	// Marked is Text with the words of a search marked, or empty.
 	Marked template.HTML
-	Images []Link
+	Images []site.Link
 	// OmittedImages counts the images beyond maxImages, which are not shown.
 	OmittedImages int
 }
@@ -150,7 +151,7 @@ func newBodyView(b body, isFormatted bool) bodyView {
 			view.OmittedImages++
 			continue
 		}
-		view.Images = append(view.Images, Link{
+		view.Images = append(view.Images, site.Link{
 			Label: fmt.Sprintf("Image %d of the %s", index+1, b.Name),
 			URL:   fmt.Sprintf("%s/%d", b.URL, index),
 		})
@@ -183,7 +184,7 @@ func (b body) images() iter.Seq[embeddedImage] {
 	const sniffedChars = 100
 
 	return func(yield func(embeddedImage) bool) {
-		if contentType := DetectImageType(b.binary); contentType != "" {
+		if contentType := site.DetectImageType(b.binary); contentType != "" {
 			yield(embeddedImage{contentType: contentType, data: b.binary})
 			return
 		}
@@ -191,7 +192,7 @@ func (b body) images() iter.Seq[embeddedImage] {
 			if strings.HasPrefix(encoded, "data:") {
 				_, encoded, _ = strings.Cut(encoded, ",")
 			}
-			contentType := DetectImageType(decodeBase64(encoded[:min(len(encoded), sniffedChars)]))
+			contentType := site.DetectImageType(decodeBase64(encoded[:min(len(encoded), sniffedChars)]))
 			if contentType != "" && !yield(embeddedImage{contentType: contentType, encoded: encoded}) {
 				return
 			}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -89,7 +90,7 @@ func newGroupSeries(rank int, values []string) chartSeries {
 func formatGroup(values []string) string {
 	var names []string
 	for _, value := range values {
-		names = append(names, strutil.Truncate(usage.ValueLabel(value), MaxNameBytes))
+		names = append(names, strutil.Truncate(usage.ValueLabel(value), site.MaxNameBytes))
 	}
 	return strings.Join(names, ", ")
 }
@@ -145,7 +146,7 @@ const (
 )
 
 // newTimeAxis divides the filter's time range into steps. Until must be set. Since defaults to the first request.
-func newTimeAxis(ctx context.Context, r *Request, filter table.Filter) (*timeAxis, error) {
+func newTimeAxis(ctx context.Context, r *site.Request, filter table.Filter) (*timeAxis, error) {
 	axis := &timeAxis{Since: filter.Since.UTC(), Until: filter.Until.UTC()}
 	axis.ZoomURL = "?" + r.Filter.Query(table.SinceParameter, "", table.UntilParameter, "").Encode()
 	if filter.Since.IsZero() {
@@ -162,7 +163,7 @@ func newTimeAxis(ctx context.Context, r *Request, filter table.Filter) (*timeAxi
 
 	length := axis.Until.Sub(axis.Since)
 	axis.step, axis.StepName = table.Month, "1 month"
-	if length <= maxDaySteps*Day {
+	if length <= maxDaySteps*site.Day {
 		axis.step, axis.StepName = table.Day, "1 day"
 	}
 	if length <= maxHourSteps*time.Hour {
@@ -184,7 +185,7 @@ func newTimeAxis(ctx context.Context, r *Request, filter table.Filter) (*timeAxi
 // inDays returns an axis whose days sum up the hours of a. It returns nil if a has other steps or at most two days, or
 // if the days of the time zone do not begin with one of its hours.
 func (a *timeAxis) inDays(zone *time.Location) (*timeAxis, error) {
-	if a.step != table.Step(time.Hour.String()) || a.Until.Sub(a.Since) <= 2*Day {
+	if a.step != table.Step(time.Hour.String()) || a.Until.Sub(a.Since) <= 2*site.Day {
 		return nil, nil
 	}
 	days := &timeAxis{Since: a.Since, Until: a.Until, step: table.Day}
@@ -239,7 +240,7 @@ type chartTableRow struct {
 	Cells []string
 }
 
-func newChartTable(filter Filter, charts ...chart) chartTable {
+func newChartTable(filter site.Filter, charts ...chart) chartTable {
 	var view chartTable
 	var columns []chartSeries
 	for _, c := range charts {
@@ -257,7 +258,7 @@ func newChartTable(filter Filter, charts ...chart) chartTable {
 	for i := range len(axis.Bounds) - 1 {
 		row := chartTableRow{Start: slices.MaxFunc([]time.Time{axis.Bounds[i], axis.Since}, time.Time.Compare)}
 		end := slices.MinFunc([]time.Time{axis.Bounds[i+1], axis.Until}, time.Time.Compare)
-		row.URL = filter.URL("/", table.SinceParameter, FormatInstant(row.Start), table.UntilParameter, FormatInstant(end))
+		row.URL = filter.URL("/", table.SinceParameter, site.FormatInstant(row.Start), table.UntilParameter, site.FormatInstant(end))
 		for _, series := range columns {
 			row.Cells = append(row.Cells, series.Texts[i])
 		}

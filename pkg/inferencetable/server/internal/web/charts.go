@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -41,15 +42,15 @@ type chartsView struct {
 	IsEstimate, MixesHops bool
 	TotalCaveats          []string
 
-	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
+	// UsesTrino makes app.js stop refreshing the charts. site.CompleteUntil is how far Trino's data is complete, or zero.
 	UsesTrino     bool
 	CompleteUntil time.Time
 
-	Unreadable UnreadableView
+	Unreadable site.UnreadableView
 	Error      string
 }
 
-func (s *queryPages) handleCharts(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleCharts(w http.ResponseWriter, r *site.Request) error {
 	filter := r.Filter.Bounded(r.Now)
 	ctx, cancel, err := r.ChooseEngine(&filter, aggregationTimeout)
 	defer cancel()
@@ -64,7 +65,7 @@ func (s *queryPages) handleCharts(w http.ResponseWriter, r *Request) error {
 	return nil
 }
 
-func (v *chartsView) query(ctx context.Context, r *Request, filter table.Filter) error {
+func (v *chartsView) query(ctx context.Context, r *site.Request, filter table.Filter) error {
 	axis, err := newTimeAxis(ctx, r, filter)
 	if err != nil || len(axis.Bounds) == 0 {
 		return err
@@ -82,7 +83,7 @@ func (v *chartsView) query(ctx context.Context, r *Request, filter table.Filter)
 	}
 
 	total, steps := report.Total, axis.totals(report)
-	v.Unreadable, v.CompleteUntil = NewUnreadableView(report.Unreadable), report.CompleteUntil
+	v.Unreadable, v.CompleteUntil = site.NewUnreadableView(report.Unreadable), report.CompleteUntil
 	v.IsEstimate, v.MixesHops, v.TotalCaveats = total.IsEstimate(), report.MixesHops(), report.TotalCaveats()
 	if total.Requests == 0 {
 		return nil

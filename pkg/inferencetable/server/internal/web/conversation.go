@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -45,7 +46,7 @@ type conversationReader struct {
 	querier table.Querier
 	id      string
 	totals  table.Conversation
-	// day is the date in the URL (see DayParameter), and period describes the days around it that were searched for
+	// day is the date in the URL (see site.DayParameter), and period describes the days around it that were searched for
 	// turns. Both are empty if the whole table was searched.
 	day, period string
 	// unreadable accumulates the files that any query had to skip.
@@ -74,15 +75,15 @@ func openConversationAround(
 	}
 }
 
-// conversation opens the conversation whose ID is in the path.
-func (r *Request) conversation() (*conversationReader, error) {
-	text := r.URL.Query().Get(DayParameter)
+// openRequestedConversation opens the conversation whose ID is in the path.
+func openRequestedConversation(r *site.Request) (*conversationReader, error) {
+	text := r.URL.Query().Get(site.DayParameter)
 	if text == "" {
 		return openConversation(r.Context(), r.Querier, r.PathValue("id"), table.Filter{})
 	}
 	day, err := time.Parse(time.DateOnly, text)
 	if err != nil {
-		return nil, table.Invalidf("invalid %s %.100q: must be a date such as 2026-12-21", DayParameter, text)
+		return nil, table.Invalidf("invalid %s %.100q: must be a date such as 2026-12-21", site.DayParameter, text)
 	}
 	return openConversationAround(r.Context(), r.Querier, r.PathValue("id"), day)
 }
@@ -107,11 +108,11 @@ func openConversation(
 
 // PageURL links to one page of the conversation. If there are several pages, even the URL of page 1 includes the page
 // number, because a URL without one opens the page with the first search match.
-func (c *conversationReader) pageURL(filter Filter, page int) string {
+func (c *conversationReader) pageURL(filter site.Filter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
-		return filter.URL(ConversationPath(c.id), DayParameter, c.day)
+		return filter.URL(site.ConversationPath(c.id), site.DayParameter, c.day)
 	}
-	return filter.URL(ConversationPath(c.id), DayParameter, c.day, turnPageParameter, strconv.Itoa(page))
+	return filter.URL(site.ConversationPath(c.id), site.DayParameter, c.day, turnPageParameter, strconv.Itoa(page))
 }
 
 // query returns a query for the conversation's exchanges, oldest first. It covers only the time range of c.totals,
@@ -256,7 +257,7 @@ func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) 
 type conversationView struct {
 	Heading string
 	// Caller links to the conversation that started this sub-agent. It is nil if there is none in the table.
-	Caller *Link
+	Caller *site.Link
 	// Totals, Outline and Tokens cover all pages.
 	Totals  table.Conversation
 	Outline outline
@@ -274,21 +275,21 @@ type conversationView struct {
 	Timeline  []timelineSpan
 	// FailedCalls counts the failed tool calls of this page, and FailedTurns links to each turn that has some.
 	FailedCalls int
-	FailedTurns []Link
+	FailedTurns []site.Link
 	// Related lists the other requests that share a trace with one of Turns, and began before the first of them.
 	Related      []relatedView
 	RelatedNotes []string
 	// MissesMatch is true if the page was opened from a search, and shows none of its words.
 	MissesMatch bool
-	Unreadable  UnreadableView
+	Unreadable  site.UnreadableView
 
 	ListURL, ExchangesURL, CompareURL, HTMLURL, JSONURL string
 	// PreviousURL is empty on the first page, and NextURL on the last.
 	PreviousURL, NextURL string
 }
 
-func (s *queryPages) handleConversation(w http.ResponseWriter, r *Request) error {
-	c, err := r.conversation()
+func (s *queryPages) handleConversation(w http.ResponseWriter, r *site.Request) error {
+	c, err := openRequestedConversation(r)
 	if err != nil {
 		return err
 	}
@@ -305,12 +306,12 @@ func (s *queryPages) handleConversation(w http.ResponseWriter, r *Request) error
 		return err
 	}
 	view.MissesMatch = marker != nil && !marker.HasMarked()
-	view.Period, view.AllDaysURL = c.period, r.Filter.URL(ConversationPath(c.id))
+	view.Period, view.AllDaysURL = c.period, r.Filter.URL(site.ConversationPath(c.id))
 	view.ListURL = r.Filter.PageURL("/")
-	view.ExchangesURL = Filter{}.URL("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, AllTime)
-	view.CompareURL = CompareConversationURL(c.id)
-	view.HTMLURL = ConversationPath(c.id) + "/download.html"
-	view.JSONURL = ConversationPath(c.id) + "/download.json"
+	view.ExchangesURL = site.Filter{}.URL("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, site.AllTime)
+	view.CompareURL = site.CompareConversationURL(c.id)
+	view.HTMLURL = site.ConversationPath(c.id) + "/download.html"
+	view.JSONURL = site.ConversationPath(c.id) + "/download.json"
 	if page > 1 {
 		view.PreviousURL = c.pageURL(r.Filter, page-1)
 	}
@@ -322,7 +323,7 @@ func (s *queryPages) handleConversation(w http.ResponseWriter, r *Request) error
 }
 
 // choosePage returns the page that the URL names, or else the one with the first match of a search.
-func (c *conversationReader) choosePage(r *Request, isSearch bool) (int, error) {
+func (c *conversationReader) choosePage(r *site.Request, isSearch bool) (int, error) {
 	lastPage := turnPage(c.totals.Turns)
 	if text := r.URL.Query().Get(turnPageParameter); text != "" {
 		page, err := strconv.Atoi(text)
@@ -359,7 +360,7 @@ func (c *conversationReader) readView(
 		view.ToolCalls += formatted.toolCalls
 		if failed := formatted.failedTools; len(failed) > 0 {
 			view.FailedCalls += len(failed)
-			view.FailedTurns = append(view.FailedTurns, Link{
+			view.FailedTurns = append(view.FailedTurns, site.Link{
 				Label: fmt.Sprintf("%s in turn %d", strutil.JoinFirst(failed, maxFailedTools), turn.Number),
 				URL:   fmt.Sprintf("#turn-%d", turn.Number),
 			})
@@ -390,7 +391,7 @@ func (c *conversationReader) readView(
 	if view.Caller, err = c.readCaller(ctx, formatter.filter); err != nil {
 		return conversationView{}, err
 	}
-	view.Unreadable = NewUnreadableView(c.unreadable)
+	view.Unreadable = site.NewUnreadableView(c.unreadable)
 	return view, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"net/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/transcript"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -20,12 +21,12 @@ func (c *conversationReader) fileName(extension string) string {
 	return "conversation-" + c.id[:min(len(c.id), idBytes)] + extension
 }
 
-func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *Request) error {
-	c, err := r.conversation()
+func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *site.Request) error {
+	c, err := openRequestedConversation(r)
 	if err != nil {
 		return err
 	}
-	view, err := c.readView(r.Context(), newTurnFormatter(Filter{}, downloadLimits, nil), 1, s.prices)
+	view, err := c.readView(r.Context(), newTurnFormatter(site.Filter{}, downloadLimits, nil), 1, s.prices)
 	if err != nil {
 		return err
 	}
@@ -35,12 +36,12 @@ func (s *queryPages) handleConversationHTML(w http.ResponseWriter, r *Request) e
 
 // handleConversationJSON streams a whole conversation as a JSON download, one turn at a time. The fields "complete" and
 // "errors" come last, because they are known only at the end.
-func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *Request) error {
-	c, err := r.conversation()
+func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *site.Request) error {
+	c, err := openRequestedConversation(r)
 	if err != nil {
 		return err
 	}
-	SetAttachment(w, "application/json", c.fileName(".json"))
+	site.SetAttachment(w, "application/json", c.fileName(".json"))
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
@@ -61,7 +62,7 @@ func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *Request) e
 	problems := describeUnreadable(c.unreadable)
 	if err != nil {
 		s.LogError(err)
-		problems = append(problems, DescribeError(err))
+		problems = append(problems, site.DescribeError(err))
 	}
 	write(`], "complete": `, len(problems) == 0)
 	write(`, "errors": `, problems)
@@ -70,7 +71,7 @@ func (s *queryPages) handleConversationJSON(w http.ResponseWriter, r *Request) e
 }
 
 func describeUnreadable(files []*table.UnreadableError) []string {
-	view := NewUnreadableView(files)
+	view := site.NewUnreadableView(files)
 	problems := []string{}
 	for _, file := range view.Files {
 		problems = append(problems, file.Error())

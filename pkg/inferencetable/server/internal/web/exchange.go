@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -46,7 +47,7 @@ type exchangeView struct {
 	// Cost is empty if it is unknown.
 	Cost    string
 	Owners  []ownerView
-	Formats []Link
+	Formats []site.Link
 	ListURL string
 	Context contextView
 	Scores  scoresView
@@ -94,7 +95,7 @@ type metadataEntry struct {
 	IsFolded bool
 }
 
-func (s *queryPages) handleExchange(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleExchange(w http.ResponseWriter, r *site.Request) error {
 	x, err := r.SelectExchange(table.Query{WithScores: true})
 	if err != nil {
 		return err
@@ -115,7 +116,7 @@ func (s *queryPages) handleExchange(w http.ResponseWriter, r *Request) error {
 		}
 		view.SkipReason = replay.SkipReason(resolved, x.Path) // The form asks whether to allow an unknown path.
 		if view.SkipReason == "" {
-			view.ResendURL = r.Filter.URL(ResendPath(x.Key()))
+			view.ResendURL = r.Filter.URL(site.ResendPath(x.Key()))
 		}
 	}
 	tabTitle := view.Title
@@ -142,7 +143,7 @@ type ownerView struct {
 	Marked     template.HTML
 }
 
-func newOwnerViews(x *table.Exchange, filter Filter, marker *markup.Marker) []ownerView {
+func newOwnerViews(x *table.Exchange, filter site.Filter, marker *markup.Marker) []ownerView {
 	var views []ownerView
 	add := func(title, field, id string) {
 		if id != "" {
@@ -155,7 +156,7 @@ func newOwnerViews(x *table.Exchange, filter Filter, marker *markup.Marker) []ow
 	return views
 }
 
-func newExchangeView(x *table.Exchange, filter Filter, query url.Values) exchangeView {
+func newExchangeView(x *table.Exchange, filter site.Filter, query url.Values) exchangeView {
 	formatName := query.Get(formatParameter)
 	request := contents.Request(x.Decoder(), x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
@@ -180,8 +181,8 @@ func newExchangeView(x *table.Exchange, filter Filter, query url.Values) exchang
 		Response: newBodyView(responseBody(x), current == jsonFormat || current == rowsFormat),
 	}
 	for _, format := range formats {
-		formatURL := filter.URL(ExchangePath(x.Key()), formatParameter, format.name)
-		view.Formats = append(view.Formats, Link{Label: format.label, URL: formatURL, IsCurrent: format == current})
+		formatURL := filter.URL(site.ExchangePath(x.Key()), formatParameter, format.name)
+		view.Formats = append(view.Formats, site.Link{Label: format.label, URL: formatURL, IsCurrent: format == current})
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
 		if attribute == cloudevent.UserID || attribute == cloudevent.SessionID {
@@ -198,7 +199,7 @@ func newExchangeView(x *table.Exchange, filter Filter, query url.Values) exchang
 	}
 	if current == rowsFormat {
 		view.Rows = newRowsView(batch, query, func(pairs ...string) string {
-			return filter.URL(ExchangePath(x.Key()), append(pairs, formatParameter, formatName)...)
+			return filter.URL(site.ExchangePath(x.Key()), append(pairs, formatParameter, formatName)...)
 		})
 	}
 	if x.Decoder().Family() == payload.FamilyPredictive && batch.Features.Problem != rows.ProblemNoBody {
@@ -249,7 +250,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 
 	switch {
 	case x.IsCancelled(), x.HasFailed() && x.Status/100 == 2:
-		view.Warning = NewStatusBadge(x).Title
+		view.Warning = site.NewStatusBadge(x).Title
 	case x.HasFailed():
 		view.OutputTitle = "Error"
 	}

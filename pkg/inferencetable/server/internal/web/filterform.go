@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -68,8 +69,8 @@ var commonFields = []string{"service", "status", "failed", "model", table.ToolFi
 
 // newFilterForm builds menus for the common fields, for the fields in the filter, and for the given metadata attributes
 // and other fields.
-func newFilterForm(filter Filter, attributes []string, fields ...string) filterForm {
-	cleared := Filter{Period: filter.Period, Options: filter.Options}
+func newFilterForm(filter site.Filter, attributes []string, fields ...string) filterForm {
+	cleared := site.Filter{Period: filter.Period, Options: filter.Options}
 	form := filterForm{Text: filter.SearchBox(), Options: cleared.Query(), AllTimeURL: filter.AllTimeURL()}
 	if !filter.IsEmpty() {
 		form.ClearURL = cleared.URL(filter.Page)
@@ -95,7 +96,7 @@ func newFilterForm(filter Filter, attributes []string, fields ...string) filterF
 			Name:        name,
 			Values:      filter.Parameters[name],
 			Comparisons: comparisons[name],
-			ValuesURL:   cleared.URL(path, table.SearchParameter, form.Text, SortParameter, filter.Sort.String()),
+			ValuesURL:   cleared.URL(path, table.SearchParameter, form.Text, site.SortParameter, filter.Sort.String()),
 		})
 	}
 	return form

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -45,7 +46,7 @@ const (
 	scoreMenusTimeout = 3 * time.Second
 )
 
-// asOfParameter and BeforeParameter set the pagination fields AsOf and Before of a [table.ConversationQuery].
+// asOfParameter and site.BeforeParameter set the pagination fields AsOf and Before of a [table.ConversationQuery].
 // While the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
 const asOfParameter = "_as_of"
 
@@ -58,7 +59,7 @@ type listView struct {
 	IsByCost, HasPrices bool
 	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
 	EmptyMessage string
-	Unreadable   UnreadableView
+	Unreadable   site.UnreadableView
 	// SummedSince is the time before which turns are left out of each conversation's totals, or zero if none are.
 	SummedSince time.Time
 
@@ -75,9 +76,9 @@ type listView struct {
 	// Since is the start of the range as an absolute time.
 	Since string
 	// Losses links to the missing events of the time range. It is hidden if its label is empty.
-	Losses Link
+	Losses site.Link
 	// LostBodies links to the requests whose bodies were lost. The team UI shows it instead of Losses.
-	LostBodies []Link
+	LostBodies []site.Link
 }
 
 // listRow is a conversation, or a single exchange.
@@ -98,16 +99,16 @@ type listRow struct {
 	Tokens, TokenParts string
 	Cost               string
 	// Service, Models and Tags are links that narrow the filter. In Models, the latest exchange's model comes first.
-	Service      Link
-	Models, Tags []Link
+	Service      site.Link
+	Models, Tags []site.Link
 	Scores       rowScores
 	Match        rowMatch
 }
 
-func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
-	isPaused := r.URL.Query().Has(PausedParameter)
+func (s *queryPages) handleList(w http.ResponseWriter, r *site.Request) error {
+	isPaused := r.URL.Query().Has(site.PausedParameter)
 	if isPaused && r.Filter.Until.IsZero() && r.Filter.Since.Before(r.Now) {
-		http.Redirect(w, r.Request, s.ExternalURL(PausedURL(r)), http.StatusSeeOther)
+		http.Redirect(w, r.Request, s.ExternalURL(site.PausedURL(r)), http.StatusSeeOther)
 		return nil
 	}
 
@@ -127,7 +128,7 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
 	)
 	hits := make(listHits)
 	switch {
-	case r.Filter.Sort == CostSort:
+	case r.Filter.Sort == site.CostSort:
 		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
 		page, err = hits.readPage(s.searchMostExpensive(r.Context(), endingAt(*r, asOf), columns), math.MaxInt)
 	case r.Filter.IsSorted():
@@ -146,7 +147,7 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
 	}
 
 	view := newListView(r.Filter, query, page, isPaused)
-	view.IsPaused = isPaused && !r.URL.Query().Has(BeforeParameter)
+	view.IsPaused = isPaused && !r.URL.Query().Has(site.BeforeParameter)
 	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.Filter, hits[row.Latest])
@@ -164,7 +165,7 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
 	}
 	view.HasPrices = s.prices != nil
 	if next := cmp.Or(sortedNext, formatKey(page.Next)); next != "" {
-		position := append(r.Filter.LaterPageParameters(), BeforeParameter, next)
+		position := append(r.Filter.LaterPageParameters(), site.BeforeParameter, next)
 		view.OlderURL = r.Filter.URL("/", append(pinned, position...)...)
 	}
 	if len(page.Conversations) == 0 {
@@ -178,7 +179,7 @@ func (s *queryPages) handleList(w http.ResponseWriter, r *Request) error {
 	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		s.addLosses(&view, r)
 	}
-	view.CompareURL = r.Filter.URL(ComparePath)
+	view.CompareURL = r.Filter.URL(site.ComparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)
 
 	readlog.AddList(recorded, page.Conversations)
@@ -193,7 +194,7 @@ func (s *queryPages) pollIntervalMS(start time.Time) int64 {
 
 // sumTurns returns the totals of each row. It reads a conversation's turns again, for their scores, and because its
 // token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
-func (s *queryPages) sumTurns(r *Request, rows []table.Conversation) ([]*turnSum, error) {
+func (s *queryPages) sumTurns(r *site.Request, rows []table.Conversation) ([]*turnSum, error) {
 	totals := make([]*turnSum, len(rows))
 	filter := r.Filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
@@ -252,8 +253,8 @@ func atLeast(isLowerBound bool) string {
 	return ""
 }
 
-func parseListQuery(r *Request, asOf *table.Key) (table.ConversationQuery, error) {
-	before, err := r.KeyParameter(BeforeParameter)
+func parseListQuery(r *site.Request, asOf *table.Key) (table.ConversationQuery, error) {
+	before, err := r.KeyParameter(site.BeforeParameter)
 	query := table.ConversationQuery{
 		Filter: r.Filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
 	}
@@ -265,7 +266,7 @@ func listsExchanges(filter table.Filter) bool {
 	return filter.HasWords() || filter.Only("session_id") != "" || filter.Only(table.ConversationIDColumn.Name) != ""
 }
 
-func queryList(r *Request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
+func queryList(r *site.Request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
 	if !listsExchanges(query.Filter) {
 		return r.Querier.Conversations(r.Context(), query)
 	}
@@ -290,7 +291,7 @@ func withExcerpts(x *table.Exchange) *table.Exchange {
 }
 
 // countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
-func countAfter(r *Request, key table.Key) (int, error) {
+func countAfter(r *site.Request, key table.Key) (int, error) {
 	if r.Filter.HasWords() {
 		query := table.Query{Filter: r.Filter.Filter, OldestFirst: true, After: &table.Position{Key: key}}
 		return countHits(r.Context(), r.Querier, query)
@@ -304,7 +305,7 @@ func countAfter(r *Request, key table.Key) (int, error) {
 }
 
 // explainEmptyList returns a message that says why no request matches, or "" if the whole table is empty.
-func explainEmptyList(r *Request) string {
+func explainEmptyList(r *site.Request) string {
 	isEmpty := func(filter table.Filter) bool {
 		_, err := table.First(r.Context(), r.Querier, table.Query{Filter: filter, Projection: table.ShortColumns})
 		return errors.Is(err, table.ErrNotFound)
@@ -321,19 +322,19 @@ func explainEmptyList(r *Request) string {
 	}
 }
 
-func newListView(filter Filter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
+func newListView(filter site.Filter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
 	view := listView{
 		URL:         filter.URL("/"),
 		ToggleURL:   filter.LatestURL(),
 		TotalURL:    filter.URL("/total"),
 		Headers:     newSortHeaders(filter.ForNewList()),
-		IsByCost:    filter.Sort == CostSort,
+		IsByCost:    filter.Sort == site.CostSort,
 		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.IsSorted(),
-		Unreadable:  NewUnreadableView(page.Unreadable),
+		Unreadable:  site.NewUnreadableView(page.Unreadable),
 		SummedSince: page.Since,
 	}
 	if view.IsLive {
-		view.ToggleURL = filter.URL("/", PausedParameter, PausedByDefault)
+		view.ToggleURL = filter.URL("/", site.PausedParameter, site.PausedByDefault)
 		view.TotalURL = filter.URL("/total", liveParameter, "true")
 	}
 	for _, conversation := range page.Conversations {
@@ -362,7 +363,7 @@ func commonAttributes(rows []table.Conversation) []string {
 
 // newListForm builds menus for the attributes of the listed rows, and for the scores of the whole time range, because
 // the listed rows may all be unscored.
-func newListForm(r *Request, rows []table.Conversation) filterForm {
+func newListForm(r *site.Request, rows []table.Conversation) filterForm {
 	var scoreFields []string
 	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		ctx, cancel := context.WithTimeout(r.Context(), scoreMenusTimeout)
@@ -378,14 +379,14 @@ func newListForm(r *Request, rows []table.Conversation) filterForm {
 	return form
 }
 
-func newListRow(filter Filter, conversation table.Conversation) listRow {
+func newListRow(filter site.Filter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
-		URL:      filter.PageURL(ExchangePath(latest.Key())),
+		URL:      filter.PageURL(site.ExchangePath(latest.Key())),
 		Latest:   latest,
 		Warning:  finishWarning(latest),
 		Omission: describeMissingBodies(latest),
-		Duration: FormatDuration(latest.DurationMS),
+		Duration: site.FormatDuration(latest.DurationMS),
 		Service:  filter.Link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest.Metadata),
 		Scores:   newExchangeScores(filter, latest),
@@ -400,12 +401,12 @@ func newListRow(filter Filter, conversation table.Conversation) listRow {
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.Sort, latest)
 		if tokens := (table.Sort{By: table.TotalTokens}).Position(latest); tokens.HasValue {
-			row.Tokens, row.TokenParts = format.Count(tokens.Int), FormatExchangeTokens(latest)
+			row.Tokens, row.TokenParts = format.Count(tokens.Int), site.FormatExchangeTokens(latest)
 		}
 		return row
 	}
 
-	row.URL = ConversationURL(filter, latest.ConversationID, latest.Time.Time())
+	row.URL = site.ConversationURL(filter, latest.ConversationID, latest.Time.Time())
 	// Fall back to the first input, because a request with server-side history may contain only tool results.
 	// A shortened request may have lost a newer question, though.
 	if latest.RequestOmitted != table.OmittedHistory {
@@ -466,8 +467,8 @@ func describeMissingBodies(x *table.Exchange) string {
 }
 
 // newRowTags returns links that narrow the filter to metadata attributes.
-func newRowTags(filter Filter, values map[string]string) []Link {
-	var tags []Link
+func newRowTags(filter site.Filter, values map[string]string) []site.Link {
+	var tags []site.Link
 	attributes := listedAttributes(values)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), values[attribute]

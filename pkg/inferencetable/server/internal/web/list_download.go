@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
@@ -53,7 +54,7 @@ var downloadFormats = []downloadFormat{
 
 // handleListDownload exports the listed requests as a file. It writes a temporary file first, so that a failure yields
 // an error page, and Content-Length lets the browser detect a broken download.
-func (s *queryPages) handleListDownload(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleListDownload(w http.ResponseWriter, r *site.Request) error {
 	i := slices.IndexFunc(downloadFormats, func(f downloadFormat) bool { return f.Name == r.PathValue("format") })
 	if i < 0 {
 		return fmt.Errorf("format %w", table.ErrNotFound)
@@ -112,7 +113,7 @@ func (s *queryPages) handleListDownload(w http.ResponseWriter, r *Request) error
 	} else if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(rows)
 	}
-	SetAttachment(w, "application/octet-stream", name+chosen.Extension)
+	site.SetAttachment(w, "application/octet-stream", name+chosen.Extension)
 	w.Header().Set("Sidenote-Placeholders", strconv.Itoa(summary.Placeholders)) // app.js shows it.
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	_, _ = io.Copy(w, io.NewSectionReader(file, 0, size))
@@ -121,11 +122,11 @@ func (s *queryPages) handleListDownload(w http.ResponseWriter, r *Request) error
 
 // newExporter returns an exporter of the listed requests. For chats after a search, it adds the other turns of their
 // conversations.
-func (s *queryPages) newExporter(ctx context.Context, r *Request, chosen downloadFormat) (*export.Exporter, error) {
+func (s *queryPages) newExporter(ctx context.Context, r *site.Request, chosen downloadFormat) (*export.Exporter, error) {
 	exporter := &export.Exporter{Querier: r.Querier, Filter: r.Filter.Filter, Prices: s.prices}
 	conditions, hasSearch := withoutSearch(r.Filter.Filter)
 	if chosen.Name != "chats" || !hasSearch {
-		exporter.IsOnePerRequest = r.Filter.Sort == CostSort
+		exporter.IsOnePerRequest = r.Filter.Sort == site.CostSort
 		exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] {
 			return s.selectDownload(ctx, r, query, chosen)
 		}
@@ -136,7 +137,7 @@ func (s *queryPages) newExporter(ctx context.Context, r *Request, chosen downloa
 	exporter.Filter, exporter.IsSelected = conditions, chats.has
 	exporter.Select = func(query table.Query) iter.Seq2[*table.Exchange, error] { return chats.read(ctx, query) }
 	matches := table.Query{Filter: r.Filter.Filter, Projection: table.ShortColumns}
-	if r.Filter.Sort == CostSort {
+	if r.Filter.Sort == site.CostSort {
 		return exporter, chats.find(ctx, table.Exchanges(s.searchMostExpensive(ctx, r, matches)))
 	}
 	// Unlike the list, include the turns that only resend the words: after a restart, they are another conversation.
@@ -146,16 +147,16 @@ func (s *queryPages) newExporter(ctx context.Context, r *Request, chosen downloa
 
 // selectDownload yields the listed requests for a download, up to its row limit, with the columns that query selects.
 func (s *queryPages) selectDownload(
-	ctx context.Context, r *Request, query table.Query, chosen downloadFormat,
+	ctx context.Context, r *site.Request, query table.Query, chosen downloadFormat,
 ) iter.Seq2[*table.Exchange, error] {
-	if r.Filter.Sort == CostSort {
+	if r.Filter.Sort == site.CostSort {
 		return table.Exchanges(s.searchMostExpensive(ctx, r, query))
 	}
 	query.Sort, query.OldestFirst, query.Limit = r.Filter.Sort, false, maxDownloadRows
 	// The format "chats" merges the turns of a conversation, which needs newest-first order. Keep the user's sort order
 	// only if the matches may exceed maxDownloadRows, because the order then decides which rows are exported.
 	if chosen.Name != "chats" {
-		return SelectListed(ctx, r.Querier, query)
+		return site.SelectListed(ctx, r.Querier, query)
 	}
 	if r.Filter.IsSorted() {
 		if total, err := table.Count(ctx, r.Querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
@@ -199,8 +200,8 @@ func checkDownload(summary *export.Summary, chosen downloadFormat, filter table.
 }
 
 // downloadLimit returns the maximum number of requests in a download.
-func downloadLimit(filter Filter) int {
-	if filter.Sort == CostSort {
+func downloadLimit(filter site.Filter) int {
+	if filter.Sort == site.CostSort {
 		return mostExpensiveRows
 	}
 	return maxDownloadRows
@@ -222,8 +223,8 @@ type downloadOption struct {
 }
 
 // newDownloadMenu returns the menu. fixed has the pairs of URL parameters that fix the rows of the list.
-func newDownloadMenu(r *Request, fixed ...string) downloadMenu {
-	menu := downloadMenu{MaxRows: downloadLimit(r.Filter), Command: FilterCommand(r, "find") + " -o csv > requests.csv"}
+func newDownloadMenu(r *site.Request, fixed ...string) downloadMenu {
+	menu := downloadMenu{MaxRows: downloadLimit(r.Filter), Command: site.FilterCommand(r, "find") + " -o csv > requests.csv"}
 	for _, choice := range downloadFormats {
 		menu.Options = append(menu.Options, downloadOption{choice, r.Filter.URL("/download/"+choice.Name, fixed...)})
 	}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -60,7 +61,7 @@ func compareScoreValues(a, b string) int {
 }
 
 // tags returns links that narrow the filter to each value.
-func (s scoreRanges) tags(filter Filter) []scoreTag {
+func (s scoreRanges) tags(filter site.Filter) []scoreTag {
 	var tags []scoreTag
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		values := s[name]
@@ -72,19 +73,19 @@ func (s scoreRanges) tags(filter Filter) []scoreTag {
 	return tags
 }
 
-func newExchangeScores(filter Filter, x *table.Exchange) rowScores {
+func newExchangeScores(filter site.Filter, x *table.Exchange) rowScores {
 	ranges := make(scoreRanges)
 	ranges.add(x)
 	return rowScores{ID: "scores-" + x.Key().String(), Tags: ranges.tags(filter)}
 }
 
-func newConversationScores(filter Filter, id string, ranges scoreRanges) rowScores {
+func newConversationScores(filter site.Filter, id string, ranges scoreRanges) rowScores {
 	return rowScores{ID: "conversation-scores-" + id, Tags: ranges.tags(filter)}
 }
 
 // readRowScores returns the scores for the row of x, and for the row of its conversation. It omits the latter if that
 // cannot be read, because the thumb is saved already.
-func readRowScores(r *Request, x *table.Exchange) []rowScores {
+func readRowScores(r *site.Request, x *table.Exchange) []rowScores {
 	rows := []rowScores{newExchangeScores(r.Filter, x)}
 	if x.ConversationID == "" || listsExchanges(r.Filter.Filter) {
 		return rows

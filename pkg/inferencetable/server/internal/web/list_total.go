@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
@@ -29,7 +30,7 @@ type totalView struct {
 	Unsearched string
 	// Pseudonyms warns that the filter misses pseudonyms. It is shown beside the total, and so outlasts the polls.
 	Pseudonyms string
-	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
+	// site.CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
 	PollURL        string
@@ -42,7 +43,7 @@ const liveParameter, livePoll = "_live", "poll"
 // maxResentCheck bounds the matches among which the resent turns are counted, because that reads their bodies.
 const maxResentCheck = 1000
 
-func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleTotal(w http.ResponseWriter, r *site.Request) error {
 	start := s.Now()
 	query := table.AggregateQuery{
 		Filter: r.Filter.Filter, GroupBy: []string{table.InferenceStatusColumn.Name}, IsWeighted: true,
@@ -54,7 +55,7 @@ func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
 		result, err = r.Querier.Aggregate(ctx, query)
 	}
 
-	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: CompleteUntil(result)}
+	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: site.CompleteUntil(result)}
 	if err == nil {
 		view.Unsearched, err = table.DescribeUnsearched(ctx, r.Querier, query.Filter)
 	}
@@ -66,7 +67,7 @@ func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
 			view.Weighted += int(group.Weight)
 		}
 	}
-	if err == nil && r.Filter.HasWords() && r.Filter.Sort != CostSort {
+	if err == nil && r.Filter.HasWords() && r.Filter.Sort != site.CostSort {
 		if view.MayHaveResent = view.Stored > maxResentCheck; !view.MayHaveResent {
 			var hits int
 			hits, err = countHits(ctx, r.Querier, table.Query{Filter: query.Filter})
@@ -77,7 +78,7 @@ func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
 		view.Error = s.FragmentError(err)
 	}
 	view.IsSampled = view.Weighted != view.Stored-view.Auxiliary
-	view.ExceedsDownload = view.Stored > maxDownloadRows && r.Filter.Sort != CostSort
+	view.ExceedsDownload = view.Stored > maxDownloadRows && r.Filter.Sort != site.CostSort
 	if r.URL.Query().Has(liveParameter) && view.CompleteUntil.IsZero() {
 		view.PollURL, view.PollIntervalMS = r.Filter.URL("/total", liveParameter, livePoll), s.pollIntervalMS(start)
 	}
@@ -88,6 +89,6 @@ func (s *queryPages) handleTotal(w http.ResponseWriter, r *Request) error {
 	return nil
 }
 
-func (s *queryPages) describeMissingKeys(r *Request, filter table.Filter) string {
+func (s *queryPages) describeMissingKeys(r *site.Request, filter table.Filter) string {
 	return erasure.Table{Querier: r.Querier, TeamBy: s.teamBy}.DescribeMissingKeys(r.Context(), filter)
 }

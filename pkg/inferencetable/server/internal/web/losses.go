@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-const lossesPath = ModelsPath + "/losses"
+const lossesPath = site.ModelsPath + "/losses"
 
 type lossesView struct {
 	Now time.Time
@@ -32,7 +33,7 @@ type lossesView struct {
 	ModelsURL, AllTimeURL string
 }
 
-func (s *operatorPages) handleLosses(w http.ResponseWriter, r *Request) error {
+func (s *operatorPages) handleLosses(w http.ResponseWriter, r *site.Request) error {
 	r.Filter.Page = lossesPath
 	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.Filter.Filter)
 	if err != nil {
@@ -48,17 +49,17 @@ func (s *operatorPages) handleLosses(w http.ResponseWriter, r *Request) error {
 		Service:      r.Filter.Parameters.Get("service"),
 		Summaries:    summaries,
 		VolumeDays:   removals.Between(r.Filter.Since, r.Filter.Until)[table.RemovedWithVolume],
-		ModelsURL:    r.Filter.WithoutConditions().URL(ModelsPath),
+		ModelsURL:    r.Filter.WithoutConditions().URL(site.ModelsPath),
 		AllTimeURL:   r.Filter.AllTimeURL(),
 	})
 	return nil
 }
 
 // lossesLink returns a link to the "Missing events" page. Its label summarizes the range's losses, and may be empty.
-func (s *operatorPages) lossesLink(r *Request) Link {
+func (s *operatorPages) lossesLink(r *site.Request) site.Link {
 	const layout = "2 Jan"
 
-	result := Link{URL: r.Filter.URL(lossesPath)}
+	result := site.Link{URL: r.Filter.URL(lossesPath)}
 	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.Filter.Filter)
 	if err != nil {
 		s.LogError(fmt.Errorf("check completeness: %w", err))
@@ -87,14 +88,14 @@ func (s *operatorPages) lossesLink(r *Request) Link {
 
 // lostBodies returns links to the user's exchanges in the time range that have lost a body. It counts rows, because the
 // completeness summaries are not divided by team.
-func (s *queryPages) lostBodies(r *Request) []Link {
+func (s *queryPages) lostBodies(r *site.Request) []site.Link {
 	const maxReasons = 5
 
 	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
 	defer cancel()
 	period := table.Filter{Since: r.Filter.Since, Until: r.Filter.Until}
 
-	var links []Link
+	var links []site.Link
 	for _, noun := range []string{"request", "response"} {
 		column := noun + "_omitted"
 		counts, err := table.CountBy(ctx, r.Querier, period, column)
@@ -106,7 +107,7 @@ func (s *queryPages) lostBodies(r *Request) []Link {
 		for _, group := range lost[:min(len(lost), maxReasons)] {
 			omitted := group.Values[0]
 			count := strutil.Count(group.Exchanges, noun)
-			links = append(links, Link{
+			links = append(links, site.Link{
 				Label: fmt.Sprintf("%s without a body (%s)", count, completeness.BodyLoss(omitted)),
 				URL:   r.Filter.WithoutConditions().URL("/", column, omitted),
 			})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -47,17 +48,17 @@ type modelRow struct {
 	RequestsURL, FeaturesURL, RevisionsURL string
 	Drift                                  []driftLabel
 	// Annotations shows the service's annotations. Each links to all requests with that value, in any service.
-	Annotations []Link
+	Annotations []site.Link
 	// Lines lists the service's components. It is empty for a service without requests.
 	Lines []modelLine
 	// Missing is the count of missing events, and Losses the most serious finding, if any.
-	Missing Link
+	Missing site.Link
 	Losses  string
 }
 
 type modelLine struct {
 	Component                             string
-	Requests                              Link
+	Requests                              site.Link
 	FailureRate, Cancelled, Latency, Cost measureCell
 	// EmptyBodies says how Requests treats the requests with an empty body. It is empty without any.
 	EmptyBodies string
@@ -66,10 +67,10 @@ type modelLine struct {
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
 	// Failing and Abandoned link to the failed and the cancelled requests of each outage: see [usage.Component.Failing].
-	Failing, Abandoned []Link
+	Failing, Abandoned []site.Link
 }
 
-func (s *queryPages) handleModels(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleModels(w http.ResponseWriter, r *site.Request) error {
 	filter := r.Filter.WithoutConditions()
 	period := table.Filter{Since: r.Filter.Since, Until: cmp.Or(r.Filter.Until, r.Now)}
 	ctx, cancel, err := r.ChooseEngine(&period, usageTimeout)
@@ -128,27 +129,27 @@ func (s *queryPages) handleModels(w http.ResponseWriter, r *Request) error {
 	return nil
 }
 
-func (s *queryPages) renderModelsError(w http.ResponseWriter, r *Request, err error) {
-	s.RenderPage(w, r, StatusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
+func (s *queryPages) renderModelsError(w http.ResponseWriter, r *site.Request, err error) {
+	s.RenderPage(w, r, site.StatusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
 }
 
 func newModelRow(
-	filter Filter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
+	filter site.Filter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
 	steps []table.Timestamp, zone *time.Location,
 ) modelRow {
-	requests := filter.withGroup("namespace", service.Namespace).withGroup("service", service.Name)
+	requests := filter.WithGroup("namespace", service.Namespace).WithGroup("service", service.Name)
 	filter.Options = filter.Query("namespace", service.Namespace, "service", service.Name)
 	row := modelRow{
 		Service:     service,
 		RequestsURL: requests.URL("/"),
-		Missing:     Link{Label: describeMissing(service.Summaries), URL: filter.URL(lossesPath)},
+		Missing:     site.Link{Label: describeMissing(service.Summaries), URL: filter.URL(lossesPath)},
 	}
 	key := serviceKey{service.Namespace, service.Name}
 	if analyses.hasFeatures[key] {
-		row.FeaturesURL = filter.URL(FeaturesPath)
+		row.FeaturesURL = filter.URL(site.FeaturesPath)
 	}
 	if analyses.hasRevisions[key] {
-		row.RevisionsURL = requests.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
+		row.RevisionsURL = requests.URL(site.UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
 	}
 	for _, check := range analyses.drifted[key] {
 		row.Drift = append(row.Drift, newDriftLabel(check))
@@ -157,7 +158,7 @@ func newModelRow(
 	case service.LastRequest == 0:
 		row.RequestsURL = row.Missing.URL
 	case service.IsSilent():
-		row.RequestsURL = requests.URL("/", table.SinceParameter, AllTime)
+		row.RequestsURL = requests.URL("/", table.SinceParameter, site.AllTime)
 	}
 	if service.HasLosses() {
 		row.Losses = summarizeLosses(service.Summaries, zone)
@@ -165,30 +166,30 @@ func newModelRow(
 	for _, component := range service.Components {
 		part, noun := requests, "request"
 		if len(service.Components) > 1 {
-			part = requests.withGroup("component", component.Name)
+			part = requests.WithGroup("component", component.Name)
 			noun = strings.TrimSpace(component.Name + " request")
 		}
-		usageURL, emptyBodies := part.URL(UsagePath, measureParameter, usage.Requests.Name), ""
+		usageURL, emptyBodies := part.URL(site.UsagePath, measureParameter, usage.Requests.Name), ""
 		if component.HasOnlyEmptyBodies {
-			part, emptyBodies = part.withGroup("request_bytes", "0"), "with an empty body"
-			usageURL = part.URL(UsagePath, measureParameter, usage.Requests.Name)
+			part, emptyBodies = part.WithGroup("request_bytes", "0"), "with an empty body"
+			usageURL = part.URL(site.UsagePath, measureParameter, usage.Requests.Name)
 		} else if component.EmptyBodies > 0 {
-			part = part.withGroup("request_bytes!", "0")
+			part = part.WithGroup("request_bytes!", "0")
 			emptyBodies = "and " + usage.EmptyBodies.Describe(component.Totals) + " with an empty body"
 		}
 		line := modelLine{
 			EmptyBodies: emptyBodies,
 			Component:   component.Name,
-			Requests:    Link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
+			Requests:    site.Link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
 			FailureRate: newMeasureCell(usage.FailureRate, component.Totals),
 			Cancelled:   newMeasureCell(usage.CancelledShare, component.Totals),
 			Latency:     newMeasureCell(usage.TailLatency, component.Totals),
 			Cost:        newMeasureCell(cost, component.Totals),
 		}
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
-		failures := part.withGroup("failed", "true")
+		failures := part.WithGroup("failed", "true")
 		if component.Cancelled > 0 {
-			failures = failures.withGroup("cancelled", "")
+			failures = failures.WithGroup("cancelled", "")
 		}
 		if component.Failures > 0 {
 			line.FailuresURL = failures.URL("/")
@@ -196,7 +197,7 @@ func newModelRow(
 		for _, outage := range component.Failing() {
 			line.Failing = append(line.Failing, newOutageLink(failures, outage, noun))
 		}
-		abandoned := part.withGroup("cancelled", cloudevent.BeforeOutput)
+		abandoned := part.WithGroup("cancelled", cloudevent.BeforeOutput)
 		for _, outage := range component.Abandoned() {
 			line.Abandoned = append(line.Abandoned, newOutageLink(abandoned, outage, noun))
 		}
@@ -205,30 +206,21 @@ func newModelRow(
 	return row
 }
 
-// withGroup narrows the links of a filter to the requests in which a field has a value. The empty value is NULL.
-func (f Filter) withGroup(field, value string) Filter {
-	if value == "" {
-		field, value = field+"!", table.AnyValue
-	}
-	f.Options = f.Query(field, value)
-	return f
-}
-
 // newOutageLink returns a link to the requests that an outage affected, labeled like "3 of the last 4 requests". The
 // label includes no time, because readers would mistake it for the start of the outage.
-func newOutageLink(affected Filter, outage usage.Outage, noun string) Link {
+func newOutageLink(affected site.Filter, outage usage.Outage, noun string) site.Link {
 	examined := strutil.Count(outage.Examined, strings.TrimSpace(outage.Base+" "+noun))
 	if outage.IsEstimate {
 		examined = "~" + examined
 	}
 	if !outage.Start.After(affected.Period.Since) {
-		return Link{Label: format.Percent(outage.Share()) + " of " + examined, URL: affected.URL("/")}
+		return site.Link{Label: format.Percent(outage.Share()) + " of " + examined, URL: affected.URL("/")}
 	}
 	label := format.Count(outage.Affected) + " of the last " + examined
 	if outage.IsEstimate {
 		label = "About " + label
 	}
-	return Link{Label: label, URL: affected.URL("/", table.SinceParameter, FormatInstant(outage.Start))}
+	return site.Link{Label: label, URL: affected.URL("/", table.SinceParameter, site.FormatInstant(outage.Start))}
 }
 
 // describeMissing formats the number of missing events. It says "unknown" instead of 0 if a loss could go undetected.

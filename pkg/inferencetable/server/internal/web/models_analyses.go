@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/contents"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/driftpage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -102,7 +103,7 @@ func newDriftLabel(check monitor.Check) driftLabel {
 	service, period := check.Service, check.Period
 	// Round up to a whole second, which is easier to read in links and commands.
 	period.Until = period.Until.Truncate(time.Second).Add(time.Second)
-	label := driftLabel{URL: driftURL(service, period), Columns: check.Drifted, CheckedAt: check.Period.Until}
+	label := driftLabel{URL: driftpage.URL(service, period), Columns: check.Drifted, CheckedAt: check.Period.Until}
 	if service.Model != service.Name {
 		label.Model = service.Model
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -125,7 +126,7 @@ func sampleAnnotations(
 	start, cursor := table.NewTimestamp(period.Since), table.NewTimestamp(period.Until)
 	if period.Engine == table.EngineTrino {
 		// The period is long enough to need Trino, but the queries below read the files directly. Read only its last day.
-		start = max(start, table.NewTimestamp(period.Until.Add(-Day)))
+		start = max(start, table.NewTimestamp(period.Until.Add(-site.Day)))
 	}
 	for {
 		where, end := pendingServices(samples, cursor)

@@ -14,6 +14,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/comparepage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/replaypage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
@@ -45,15 +48,15 @@ type Options struct {
 
 // operatorPages serves the pages that need the whole store: they write to the table, or show what is not divided by team.
 type operatorPages struct {
-	*Server
+	*site.Server
 	store  wholetable.Table
 	teamBy string
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and missing events, and can send requests again.
 func New(options Options) http.Handler {
-	server := NewServer(siteOptions{
-		Authorize:  func(*http.Request) (Viewer, error) { return Viewer{Querier: options.Store}, nil },
+	server := site.New(site.Options{
+		Authorize:  func(*http.Request) (site.Viewer, error) { return site.Viewer{Querier: options.Store}, nil },
 		IsOperator: true,
 		Notice:     options.Notice, Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
 	})
@@ -63,11 +66,11 @@ func New(options Options) http.Handler {
 	server.Handle("POST /exchange/{key}/thumb", operator.handleThumb)
 
 	pages := &queryPages{Server: server, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
-	pages.addLosses = func(view *listView, r *Request) { view.Losses = operator.lossesLink(r) }
+	pages.addLosses = func(view *listView, r *site.Request) { view.Losses = operator.lossesLink(r) }
 	pages.register()
 
-	registerReplay(server, options.Replays)
-	registerCompare(server, compareOptions{
+	replaypage.Register(server, options.Replays)
+	comparepage.Register(server, comparepage.Options{
 		Models: options.Store, Replays: options.Replays, AllowLoopback: options.AllowLoopback,
 	})
 	return server

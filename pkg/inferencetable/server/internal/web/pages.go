@@ -7,7 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 // api.
 //
 // Each resource has one file. A handler parses the request, calls the table, and renders a typed view with the template
-// of the same name. If it returns an error instead, [StatusCode] chooses the status.
+// of the same name. If it returns an error instead, [site.StatusCode] chooses the status.
 //
 // There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
 // from [NewForTeams], is read-only. Only [operatorServer] holds the store, so the handlers of [Server] reach the table
@@ -18,27 +18,33 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"embed"
 	"html/template"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/driftpage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 )
+
+//go:embed templates
+var templates embed.FS
 
 // queryPages serves the pages of both UIs that have no package of their own: the models, the request list, an exchange, a
 // conversation and the usage report. It has no store, so it reads the table only through the Querier of each request.
 type queryPages struct {
-	*Server
+	*site.Server
 	teamBy string
 	prices *usage.Prices
 	// drift returns the latest drift checks of all teams, so filter its result before showing it. It can be nil.
 	drift func() []monitor.Check
 	// addLosses adds links about lost data to the request list. The operator and teams see different ones.
-	addLosses func(*listView, *Request)
+	addLosses func(*listView, *site.Request)
 }
 
 // register adds the routes that both UIs have.
 func (s *queryPages) register() {
-	s.AddTemplates(assets, template.FuncMap{
+	s.AddTemplates(templates, template.FuncMap{
 		"cost":        s.formatCost,
 		"thumb":       thumbDirection,
 		"fieldLabel":  fieldLabel,
@@ -46,11 +52,11 @@ func (s *queryPages) register() {
 		"omission":    describeOmission,
 	})
 
-	s.HandleRoute("GET "+ModelsPath, Route{Handler: s.handleModels, RenderInvalid: s.renderModelsError})
-	s.HandleRoute("GET /{$}", Route{Handler: s.handleList, RenderInvalid: s.RenderFilterError})
+	s.HandleRoute("GET "+site.ModelsPath, site.Route{Handler: s.handleModels, RenderInvalid: s.renderModelsError})
+	s.HandleRoute("GET /{$}", site.Route{Handler: s.handleList, RenderInvalid: s.RenderFilterError})
 	s.Handle("GET /total", s.handleTotal)
 	s.Handle("GET /download/{format}", s.handleListDownload)
-	s.HandleRoute("GET /values/{field}", Route{Handler: s.handleValues, RenderInvalid: s.renderMenuError})
+	s.HandleRoute("GET /values/{field}", site.Route{Handler: s.handleValues, RenderInvalid: s.renderMenuError})
 	s.Handle("GET /charts", s.handleCharts)
 
 	s.Handle("GET /exchange/{key}", s.handleExchange)
@@ -60,11 +66,11 @@ func (s *queryPages) register() {
 	s.Handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
 	s.Handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
 
-	s.HandleRoute("GET "+UsagePath,
-		Route{Handler: withUsageFilter(s.handleUsage), RenderInvalid: s.RenderFilterError})
-	s.HandleRoute("GET "+UsagePath+"/values/{field}",
-		Route{Handler: withUsageFilter(s.handleValues), RenderInvalid: s.renderMenuError})
-	s.Handle("GET "+UsagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
+	s.HandleRoute("GET "+site.UsagePath,
+		site.Route{Handler: withUsageFilter(s.handleUsage), RenderInvalid: s.RenderFilterError})
+	s.HandleRoute("GET "+site.UsagePath+"/values/{field}",
+		site.Route{Handler: withUsageFilter(s.handleValues), RenderInvalid: s.renderMenuError})
+	s.Handle("GET "+site.UsagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
 
-	registerDrift(s.Server, s.teamBy)
+	driftpage.Register(s.Server, s.teamBy)
 }

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -22,7 +23,7 @@ func formatKey(key *table.Key) string {
 
 // listAsOf returns the key of the latest exchange that the list may have, on any page and in its download, or nil for
 // an empty time range. It ignores the conditions, because a download can add exchanges that the list omits.
-func listAsOf(r *Request) (*table.Key, error) {
+func listAsOf(r *site.Request) (*table.Key, error) {
 	asOf, err := r.KeyParameter(asOfParameter)
 	if asOf != nil || err != nil {
 		return asOf, err
@@ -39,7 +40,7 @@ func listAsOf(r *Request) (*table.Key, error) {
 }
 
 // endingAt returns a copy of the request whose filter omits the exchanges after a key, which may be nil.
-func endingAt(r Request, key *table.Key) *Request {
+func endingAt(r site.Request, key *table.Key) *site.Request {
 	if key != nil && (r.Filter.Until.IsZero() || key.Time.Time().Before(r.Filter.Until)) {
 		r.Filter.Until = (key.Time + 1).Time()
 	}
@@ -47,7 +48,7 @@ func endingAt(r Request, key *table.Key) *Request {
 }
 
 // pinnedRange returns the URL parameters of a range that neither the clock nor a new request moves.
-func pinnedRange(r *Request, asOf *table.Key) []string {
+func pinnedRange(r *site.Request, asOf *table.Key) []string {
 	if asOf == nil || asOf.Time.Time().Before(r.Filter.Since) {
 		return nil // The list is empty.
 	}

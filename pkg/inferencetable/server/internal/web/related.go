@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
@@ -33,7 +34,7 @@ func traceURL(traceID string) string {
 	if traceID == "" {
 		return ""
 	}
-	return "/?" + url.Values{traceField: {traceID}, table.SinceParameter: {AllTime}}.Encode()
+	return "/?" + url.Values{traceField: {traceID}, table.SinceParameter: {site.AllTime}}.Encode()
 }
 
 // relatedView is a request that shares a trace with what a page shows, or the whole conversation of a sub-agent.
@@ -44,13 +45,13 @@ type relatedView struct {
 	IsCurrent          bool
 }
 
-func newRelatedView(x *table.Exchange, filter Filter) relatedView {
+func newRelatedView(x *table.Exchange, filter site.Filter) relatedView {
 	label := cmp.Or(x.Model, x.Service, x.Path)
 	if method := x.Metadata[cloudevent.MCPMethod]; method != "" {
 		label = "MCP " + method
 	}
 	x = withExcerpts(x)
-	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.URL(ExchangePath(x.Key()))}
+	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.URL(site.ExchangePath(x.Key()))}
 }
 
 // filterAround selects the exchanges with field=value, from relatedMargin before first to relatedMargin after last.
@@ -86,7 +87,7 @@ func countTurnsUntil(turns []*turnView, at table.Timestamp) int {
 
 // addRelated puts the requests that share a trace with a turn, such as sub-agents' requests and MCP calls, after
 // the turn during which they began.
-func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter Filter) error {
+func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter site.Filter) error {
 	const maxTraces, maxRelated = 25, 500
 
 	var traceIDs []string
@@ -146,7 +147,7 @@ func turnDuration(turn *turnView) time.Duration {
 
 // contextView links an exchange to its conversation, its trace, and the other components that logged the same request.
 type contextView struct {
-	// ConversationURL is empty for an exchange without a conversation.
+	// site.ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
 	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that were searched.
 	Turn, Period         string
@@ -163,12 +164,12 @@ type contextView struct {
 
 	// Error says why some of the related requests could not be loaded.
 	Error      string
-	Unreadable UnreadableView
+	Unreadable site.UnreadableView
 }
 
 // readContext loads the requests that are related to x. It reports errors in the view, so that the page still renders.
 // matchesResult says that a search word occurs in the tool results at the end of the request.
-func (s *queryPages) readContext(r *Request, x *table.Exchange, matchesResult bool) contextView {
+func (s *queryPages) readContext(r *site.Request, x *table.Exchange, matchesResult bool) contextView {
 	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
 	defer cancel()
 
@@ -176,7 +177,7 @@ func (s *queryPages) readContext(r *Request, x *table.Exchange, matchesResult bo
 	c := &conversationReader{querier: r.Querier}
 	var err error
 	if x.ConversationID != "" {
-		view.ConversationURL = ConversationURL(r.Filter, x.ConversationID, x.Time.Time())
+		view.ConversationURL = site.ConversationURL(r.Filter, x.ConversationID, x.Time.Time())
 		var opened *conversationReader
 		if opened, err = openConversationAround(ctx, r.Querier, x.ConversationID, x.Time.Time()); err == nil {
 			c = opened
@@ -197,12 +198,12 @@ func (s *queryPages) readContext(r *Request, x *table.Exchange, matchesResult bo
 		s.LogError(err)
 		view.Error = "The related requests cannot be read: " + err.Error()
 	}
-	view.Unreadable = NewUnreadableView(c.unreadable)
+	view.Unreadable = site.NewUnreadableView(c.unreadable)
 	return view
 }
 
 func (v *contextView) readNeighbours(
-	ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter, matchesResult bool,
+	ctx context.Context, c *conversationReader, x *table.Exchange, filter site.Filter, matchesResult bool,
 ) error {
 	if c.totals.Turns == 1 {
 		return nil
@@ -215,7 +216,7 @@ func (v *contextView) readNeighbours(
 			previous = other
 			number++
 		} else if order > 0 {
-			v.NextURL = filter.URL(ExchangePath(other.Key()))
+			v.NextURL = filter.URL(site.ExchangePath(other.Key()))
 		}
 		return order <= 0
 	})
@@ -223,7 +224,7 @@ func (v *contextView) readNeighbours(
 		return err
 	}
 	if previous != nil {
-		v.PreviousURL = filter.URL(ExchangePath(previous.Key()))
+		v.PreviousURL = filter.URL(site.ExchangePath(previous.Key()))
 	}
 	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
 	v.Period = c.period
@@ -235,7 +236,7 @@ func (v *contextView) readNeighbours(
 	return nil
 }
 
-func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter) error {
+func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter site.Filter) error {
 	const maxCandidates = 10
 
 	chains, err := hop.Finder{Querier: c.querier, Unreadable: &c.unreadable}.Find(ctx, []*table.Exchange{x})
@@ -258,7 +259,7 @@ func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *ta
 	return nil
 }
 
-func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter Filter) error {
+func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter site.Filter) error {
 	const maxBefore, maxRequests = 10, 21
 
 	query := relatedQuery(filterAround(traceField, x.TraceID, x.Time, x.Time))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/bodies/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -50,7 +51,7 @@ type rowsView struct {
 	// Summary states the size of the whole table, and says if only a part is shown.
 	Summary string
 	// Pages lead to the parts that are not shown.
-	Pages  []Link
+	Pages  []site.Link
 	Header rowView
 	Rows   []rowView
 	// OutputsProblem says why the outputs cannot be shown, and NamesProblem why the feature names were not applied.
@@ -66,15 +67,15 @@ type rowView struct {
 	Index int
 	// IsMarked is true for the selected row, if it lacks the selected column.
 	IsMarked          bool
-	Outputs, Features []CellView
+	Outputs, Features []site.CellView
 }
 
 // newRowsView shows the part of a batch that query selects. PageURL links to the same page with other parameters.
 func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...string) string) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
-	rowWindow := newTableWindow(query, RowIndexParameter, "rows", maxTableRows, batch.Count)
-	featureWindow := newTableWindow(query, FeatureIndexParameter, "features", maxTableFeatures, len(features.Names))
-	outputWindow := newTableWindow(query, OutputIndexParameter, "outputs", maxTableOutputs, len(outputs.Names))
+	rowWindow := newTableWindow(query, site.RowIndexParameter, "rows", maxTableRows, batch.Count)
+	featureWindow := newTableWindow(query, site.FeatureIndexParameter, "features", maxTableFeatures, len(features.Names))
+	outputWindow := newTableWindow(query, site.OutputIndexParameter, "outputs", maxTableOutputs, len(outputs.Names))
 	view := &rowsView{
 		Summary:        strutil.Count(batch.Count, "row") + " of " + strutil.Count(len(features.Names), "feature"),
 		Header:         rowView{Outputs: outputWindow.names(outputs), Features: featureWindow.names(features)},
@@ -86,11 +87,11 @@ func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...stri
 	view.Omitted = omitted[:min(len(omitted), maxTableFeatures)]
 	for i := rowWindow.start; i < rowWindow.end; i++ {
 		row := rowView{Index: i, Outputs: outputWindow.cells(outputs, i), Features: featureWindow.cells(features, i)}
-		switch mark := query.Get(MarkParameter); {
+		switch mark := query.Get(site.MarkParameter); {
 		case mark == "" || i != rowWindow.selected:
-		case mark == FeatureIndexParameter && featureWindow.selected >= 0:
+		case mark == site.FeatureIndexParameter && featureWindow.selected >= 0:
 			row.Features[featureWindow.selected-featureWindow.start].IsMarked = true
-		case mark == OutputIndexParameter && outputWindow.selected >= 0:
+		case mark == site.OutputIndexParameter && outputWindow.selected >= 0:
 			row.Outputs[outputWindow.selected-outputWindow.start].IsMarked = true
 		default:
 			row.IsMarked = true
@@ -111,7 +112,7 @@ func (v *rowsView) addPages(pageURL func(pairs ...string) string, windows ...tab
 	for _, w := range windows {
 		addPage := func(direction string, start int) {
 			target := pageURL(slices.Concat(current, []string{w.parameter, strconv.Itoa(start)})...)
-			v.Pages = append(v.Pages, Link{Label: direction + " " + w.noun, URL: target + "#rows"})
+			v.Pages = append(v.Pages, site.Link{Label: direction + " " + w.noun, URL: target + "#rows"})
 		}
 		if w.start > 0 {
 			addPage("Previous", w.start-w.size)
@@ -126,18 +127,18 @@ func (v *rowsView) addPages(pageURL func(pairs ...string) string, windows ...tab
 	}
 }
 
-func (w tableWindow) names(frame *rows.Frame) []CellView {
-	var views []CellView
+func (w tableWindow) names(frame *rows.Frame) []site.CellView {
+	var views []site.CellView
 	for _, name := range frame.Names[w.start:w.end] {
-		views = append(views, CellView{Text: strutil.Truncate(name, MaxCellBytes)})
+		views = append(views, site.CellView{Text: strutil.Truncate(name, site.MaxCellBytes)})
 	}
 	return views
 }
 
-func (w tableWindow) cells(frame *rows.Frame, row int) []CellView {
-	var views []CellView
+func (w tableWindow) cells(frame *rows.Frame, row int) []site.CellView {
+	var views []site.CellView
 	for _, cell := range frame.Row(row)[w.start:w.end] {
-		views = append(views, NewCellView(cell, w.parameter == OutputIndexParameter))
+		views = append(views, site.NewCellView(cell, w.parameter == site.OutputIndexParameter))
 	}
 	return views
 }
@@ -147,6 +148,6 @@ func listedAttributes(values map[string]string) []string {
 	attributes := slices.Sorted(maps.Keys(values))
 	return slices.DeleteFunc(attributes, func(attribute string) bool {
 		isThread := attribute == cloudevent.ThreadID || attribute == cloudevent.ParentThreadID
-		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > MaxNameBytes
+		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > site.MaxNameBytes
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -62,7 +63,7 @@ func thumbDirection(name, value string) string {
 	return map[string]string{"0": "down", "1": "up"}[value]
 }
 
-func newScoresView(x *table.Exchange, filter Filter, limits scoreLimits, isEditable bool) scoresView {
+func newScoresView(x *table.Exchange, filter site.Filter, limits scoreLimits, isEditable bool) scoresView {
 	var view scoresView
 	if hasResponse := x.Failed != nil; isEditable && hasResponse {
 		view.Thumbs = newThumbsView(x, filter)
@@ -80,8 +81,8 @@ func newScoresView(x *table.Exchange, filter Filter, limits scoreLimits, isEdita
 	return view
 }
 
-func newThumbsView(x *table.Exchange, filter Filter) *thumbsView {
-	view := &thumbsView{Key: x.Key(), URL: filter.URL(ExchangePath(x.Key()) + "/thumb")}
+func newThumbsView(x *table.Exchange, filter site.Filter) *thumbsView {
+	view := &thumbsView{Key: x.Key(), URL: filter.URL(site.ExchangePath(x.Key()) + "/thumb")}
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
 		view.Value, view.Note = table.ThumbWithdrawn, x.Scores[i].Explanation
 		if value := x.Scores[i].Value; value != nil {
@@ -112,10 +113,10 @@ func isThumb(score table.Score) bool {
 }
 
 // handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which thumbs.js shows.
-func (s *operatorPages) handleThumb(w http.ResponseWriter, r *Request) error {
+func (s *operatorPages) handleThumb(w http.ResponseWriter, r *site.Request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {
-		http.Error(w, s.FragmentError(err), StatusCode(err))
+		http.Error(w, s.FragmentError(err), site.StatusCode(err))
 		return nil
 	}
 	s.Render(w, http.StatusOK, "thumbs", view)
@@ -123,7 +124,7 @@ func (s *operatorPages) handleThumb(w http.ResponseWriter, r *Request) error {
 }
 
 // saveThumb stores a rating, and reads it back, because redaction may have changed its note.
-func (s *operatorPages) saveThumb(r *Request) (*thumbsView, error) {
+func (s *operatorPages) saveThumb(r *site.Request) (*thumbsView, error) {
 	if err := r.ParseForm(); err != nil {
 		return nil, table.Invalidf("cannot read the form: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -45,12 +46,12 @@ type snippetView struct {
 }
 
 // showHit adds snippets to a row, and makes its link lead to the first match.
-func (row *listRow) showHit(filter Filter, hit table.Hit) {
+func (row *listRow) showHit(filter site.Filter, hit table.Hit) {
 	row.Match.Resent = hit.Resent
 	if len(hit.Snippets) > 0 {
 		// The chat format shows only messages, so a match elsewhere in a body links to the JSON format.
 		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
-			row.URL = filter.PageURL(ExchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
+			row.URL = filter.PageURL(site.ExchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
 		}
 		row.URL += "#" + markup.MatchAnchor
 	}

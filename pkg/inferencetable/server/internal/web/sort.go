@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
@@ -33,7 +34,7 @@ type sortHeaders struct {
 }
 
 // newSortHeaders returns the list's sortable column headers. A click sorts descending, or reverses that order.
-func newSortHeaders(filter Filter) sortHeaders {
+func newSortHeaders(filter site.Filter) sortHeaders {
 	newestFirst := table.Sort{By: table.TimeColumn.Name, IsDescending: true}
 	current := cmp.Or(filter.Sort, newestFirst)
 	newHeader := func(label, by string) sortHeader {
@@ -41,26 +42,26 @@ func newSortHeaders(filter Filter) sortHeaders {
 		switch {
 		case current == next:
 			header.Order = "descending"
-			next.IsDescending = next == CostSort
+			next.IsDescending = next == site.CostSort
 		case current.By == by:
 			header.Order = "ascending"
 		}
 		if next == newestFirst {
 			next = table.Sort{}
 		}
-		header.URL = filter.URL("/", SortParameter, next.String())
+		header.URL = filter.URL("/", site.SortParameter, next.String())
 		return header
 	}
 	return sortHeaders{
 		Time:    newHeader("Time", newestFirst.By),
 		Latency: newHeader("Latency", "duration_ms"),
 		Tokens:  newHeader("Tokens", table.TotalTokens),
-		Cost:    newHeader("Cost", CostSort.By),
+		Cost:    newHeader("Cost", site.CostSort.By),
 	}
 }
 
 // querySortedList returns a page of a sorted list, and the cursor of the next one, if there is one.
-func querySortedList(r *Request, hits listHits) (page table.ConversationPage, next string, err error) {
+func querySortedList(r *site.Request, hits listHits) (page table.ConversationPage, next string, err error) {
 	sort := r.Filter.Sort
 	query := table.Query{
 		Filter:     r.Filter.Filter,
@@ -69,10 +70,10 @@ func querySortedList(r *Request, hits listHits) (page table.ConversationPage, ne
 		WithScores: true,
 		Limit:      rowsPerPage + maxPageOverflow + 1,
 	}
-	if text := r.URL.Query().Get(BeforeParameter); text != "" {
+	if text := r.URL.Query().Get(site.BeforeParameter); text != "" {
 		after, err := sort.ParsePosition(text)
 		if err != nil {
-			return page, "", fmt.Errorf("parameter %s: %w", BeforeParameter, err)
+			return page, "", fmt.Errorf("parameter %s: %w", site.BeforeParameter, err)
 		}
 		query.After = &after
 	}
@@ -86,7 +87,7 @@ func querySortedList(r *Request, hits listHits) (page table.ConversationPage, ne
 }
 
 // searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
-func (s *queryPages) searchMostExpensive(ctx context.Context, r *Request, query table.Query) iter.Seq2[table.Hit, error] {
+func (s *queryPages) searchMostExpensive(ctx context.Context, r *site.Request, query table.Query) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		if s.prices == nil {
 			return
@@ -117,14 +118,14 @@ func (s *queryPages) searchMostExpensive(ctx context.Context, r *Request, query 
 
 // describeSortValue formats the value that a row is sorted by. It returns "" if the list already displays that value.
 func describeSortValue(sort table.Sort, x *table.Exchange) string {
-	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, CostSort.By}, sort.By) {
+	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, site.CostSort.By}, sort.By) {
 		return ""
 	}
 	return sort.Describe(x)
 }
 
 // newUsageHeader returns a sortable header of the Usage table. A click sorts by firstOrder, and a second reverses it.
-func newUsageHeader(filter Filter, label, firstOrder string) sortHeader {
+func newUsageHeader(filter site.Filter, label, firstOrder string) sortHeader {
 	header, next := sortHeader{Label: label}, firstOrder
 	switch filter.Options.Get(orderParameter) {
 	case label:
@@ -132,7 +133,7 @@ func newUsageHeader(filter Filter, label, firstOrder string) sortHeader {
 	case "-" + label:
 		header.Order, next = "descending", label
 	}
-	header.URL = filter.URL(UsagePath, orderParameter, next) + "#groups"
+	header.URL = filter.URL(site.UsagePath, orderParameter, next) + "#groups"
 	return header
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -23,7 +24,7 @@ func subAgentAnchor(conversationID string) string {
 }
 
 // addSubAgents finds the conversations of this conversation's sub-agents, and adds each to the turn that started it.
-func (c *conversationReader) addSubAgents(ctx context.Context, view *conversationView, filter Filter) error {
+func (c *conversationReader) addSubAgents(ctx context.Context, view *conversationView, filter site.Filter) error {
 	const maxSubAgents = 200
 
 	if c.totals.Latest.SessionID == "" || len(view.Turns) == 0 {
@@ -47,7 +48,7 @@ func (c *conversationReader) addSubAgents(ctx context.Context, view *conversatio
 		caller.SubAgents = append(caller.SubAgents, relatedView{
 			Exchange: x,
 			Label:    strutil.Count(child.Turns, "request"),
-			URL:      ConversationURL(filter, x.ConversationID, child.Start.Time()),
+			URL:      site.ConversationURL(filter, x.ConversationID, child.Start.Time()),
 			Anchor:   subAgentAnchor(x.ConversationID),
 		})
 	}
@@ -74,7 +75,7 @@ func findCaller(turns []*turnView, subAgent *table.Exchange) *turnView {
 
 // readCaller returns a link to where the parent conversation's page lists this sub-agent's conversation. It returns nil
 // if there is no parent, or if the parent is missing or unreadable.
-func (c *conversationReader) readCaller(ctx context.Context, filter Filter) (*Link, error) {
+func (c *conversationReader) readCaller(ctx context.Context, filter site.Filter) (*site.Link, error) {
 	id := c.totals.Latest.ParentConversationID
 	if id == "" {
 		return nil, nil
@@ -98,7 +99,7 @@ func (c *conversationReader) readCaller(ctx context.Context, filter Filter) (*Li
 		return nil, err
 	}
 	heading, err := caller.readHeading(ctx)
-	return &Link{Label: heading, URL: caller.pageURL(filter, turnPage(count.Exchanges)) + "#" + subAgentAnchor(c.id)}, err
+	return &site.Link{Label: heading, URL: caller.pageURL(filter, turnPage(count.Exchanges)) + "#" + subAgentAnchor(c.id)}, err
 }
 
 // elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.

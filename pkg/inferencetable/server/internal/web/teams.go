@@ -21,6 +21,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/replaypage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
@@ -67,12 +69,12 @@ type TeamOptions struct {
 // authenticate the user, and pass their groups in the header X-Forwarded-Groups, each as
 // "Basic BASE64(GROUP:PASSWORD)". The password is ignored.
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
-	authorize := func(r *http.Request) (Viewer, error) {
+	authorize := func(r *http.Request) (site.Viewer, error) {
 		groups, err := userGroups(r, options)
 		if err != nil {
-			return Viewer{}, err
+			return site.Viewer{}, err
 		}
-		user := Viewer{Groups: groups, Teams: grantedTeams(groups, options.TeamsByGroup)}
+		user := site.Viewer{Groups: groups, Teams: grantedTeams(groups, options.TeamsByGroup)}
 		// The empty account is the operator's, so users without teams need another.
 		user.Account = cmp.Or(strings.Join(user.Teams, ","), ",")
 		if slices.Contains(user.Teams, AllTeams) {
@@ -84,20 +86,20 @@ func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	}
 
 	prefix := strings.TrimSuffix(options.ExternalURL.Path, "/")
-	s := NewServer(siteOptions{
+	s := site.New(site.Options{
 		Authorize: authorize, PathPrefix: prefix,
 		Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
 	})
 
 	pages := &queryPages{Server: s, teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift}
-	pages.addLosses = func(view *listView, r *Request) { view.LostBodies = pages.lostBodies(r) }
+	pages.addLosses = func(view *listView, r *site.Request) { view.LostBodies = pages.lostBodies(r) }
 	pages.register()
 
-	denyReplays := func(http.ResponseWriter, *Request) error {
+	denyReplays := func(http.ResponseWriter, *site.Request) error {
 		return fmt.Errorf("page %w: only the operator's web UI has replays", table.ErrNotFound)
 	}
-	for _, path := range []string{ReplaysPath, "/replay/", ComparePath} {
-		s.HandleRoute("GET "+path, Route{Handler: denyReplays, OwnField: OutcomeField})
+	for _, path := range []string{site.ReplaysPath, "/replay/", site.ComparePath} {
+		s.HandleRoute("GET "+path, site.Route{Handler: denyReplays, OwnField: replaypage.OutcomeField})
 	}
 
 	mux := http.NewServeMux()

@@ -170,9 +170,13 @@ func TestTeamUIUnderAPath(t *testing.T) {
 
 // A crawler reaches only the links that its data brings out.
 func TestEveryLinkOfATemplateGetsThePathPrefix(t *testing.T) {
-	paths, err := filepath.Glob("templates/*.html")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("got the templates %v and the error %v", paths, err)
+	var paths []string
+	for _, pattern := range []string{"templates/*.html", "*/templates/*.html"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("%s: got the templates %v and the error %v", pattern, found, err)
+		}
+		paths = append(paths, found...)
 	}
 	link := regexp.MustCompile(`\b(?:href|src|action|hx-get|hx-post)="([^"]*)`)
 	for _, path := range paths {

@@ -8,6 +8,8 @@ package web
 import (
 	"fmt"
 	"math"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 )
 
 // timelineSpan is a period in which a model or the tools were working.
@@ -34,7 +36,7 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		}
 		start := float64(x.Time.Time().Sub(turns[0].Exchange.Time.Time()).Microseconds()) / 1000
 		model := timelineSpan{Turn: turn.Number, Class: "model", X: start, Width: float64(*x.DurationMS)}
-		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, FormatDuration(x.DurationMS))
+		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, site.FormatDuration(x.DurationMS))
 		if x.HasFailed() && !x.IsCancelled() {
 			model.Class = "failed"
 		}
@@ -44,7 +46,7 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		if turn.ToolsMS != nil {
 			tools := timelineSpan{Turn: turn.Number, Class: "tools", X: start + model.Width}
 			tools.Width = float64(*turn.ToolsMS)
-			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, FormatDuration(turn.ToolsMS))
+			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, site.FormatDuration(turn.ToolsMS))
 			spans = append(spans, tools)
 			busyMS += tools.Width
 		}

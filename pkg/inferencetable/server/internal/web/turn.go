@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -98,7 +99,7 @@ type foldedText struct {
 
 // turnFormatter prepares the turns of one view, and retains only the text that it shows.
 type turnFormatter struct {
-	filter   Filter
+	filter   site.Filter
 	limits   turnLimits
 	marker   *markup.Marker
 	markdown markup.MarkdownBudget
@@ -119,7 +120,7 @@ type turnFormatter struct {
 	hasUnknown bool
 }
 
-func newTurnFormatter(filter Filter, limits turnLimits, marker *markup.Marker) *turnFormatter {
+func newTurnFormatter(filter site.Filter, limits turnLimits, marker *markup.Marker) *turnFormatter {
 	return &turnFormatter{filter: filter, limits: limits, marker: marker, hasInstructions: make(map[int]bool)}
 }
 
@@ -141,7 +142,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 	view := &turnView{
 		Number:   turn.Number,
 		Exchange: x,
-		URL:      f.filter.URL(ExchangePath(x.Key())),
+		URL:      f.filter.URL(site.ExchangePath(x.Key())),
 		TraceURL: traceURL(x.TraceID),
 		Notes:    f.describeRequest(turn),
 		ToolsMS:  turn.ToolsMS,
@@ -325,7 +326,7 @@ func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 		call.Result, call.HasFailed = f.foldJSON(result.Text), result.IsError
 		f.isTruncated = isTurnTruncated
 		if len(result.Text) > f.textBytes {
-			call.ResultURL = f.filter.URL(ExchangePath(result.Key))
+			call.ResultURL = f.filter.URL(site.ExchangePath(result.Key))
 		}
 	}
 	return call
@@ -449,7 +450,7 @@ func describeMissingOutput(turn *transcript.Turn) string {
 	case x.ResponseOmitted != "":
 		return describeOmission("response", x.ResponseOmitted)
 	case x.Failed == nil || x.LacksOutput():
-		return NewStatusBadge(x).Title + "."
+		return site.NewStatusBadge(x).Title + "."
 	case turn.IsWarmUp:
 		return "A warm-up, which asks for no answer."
 	default:

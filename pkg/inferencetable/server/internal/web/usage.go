@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -43,9 +44,9 @@ const (
 )
 
 // withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
-func withUsageFilter(handler func(http.ResponseWriter, *Request) error) func(http.ResponseWriter, *Request) error {
-	return func(w http.ResponseWriter, r *Request) error {
-		r.Filter.Page, r.Filter.Options = UsagePath, url.Values{}
+func withUsageFilter(handler func(http.ResponseWriter, *site.Request) error) func(http.ResponseWriter, *site.Request) error {
+	return func(w http.ResponseWriter, r *site.Request) error {
+		r.Filter.Page, r.Filter.Options = site.UsagePath, url.Values{}
 		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
 				r.Filter.Options.Set(name, value)
@@ -54,8 +55,8 @@ func withUsageFilter(handler func(http.ResponseWriter, *Request) error) func(htt
 		if names := r.URL.Query()[compareParameter]; len(names) == 2 { // The page's form has a menu for each side.
 			r.Filter.Options.Set(compareParameter, strings.Join(names, ","))
 		}
-		if len(r.Filter.Options.Encode()) > MaxFilterBytes {
-			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, MaxFilterBytes)
+		if len(r.Filter.Options.Encode()) > site.MaxFilterBytes {
+			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, site.MaxFilterBytes)
 		}
 		// Ignoring this parameter would give a download whose rows count some requests twice.
 		if r.URL.Query().Get("_count_once") == "true" {
@@ -73,7 +74,7 @@ func withUsageFilter(handler func(http.ResponseWriter, *Request) error) func(htt
 	}
 }
 
-func (s *queryPages) newUsageQuery(r *Request, by string) usage.Query {
+func (s *queryPages) newUsageQuery(r *site.Request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
 	return usage.Query{
 		Filter: r.Filter.Filter, By: fields, TimeZone: r.Now.Location().String(), Prices: s.prices,
@@ -81,7 +82,7 @@ func (s *queryPages) newUsageQuery(r *Request, by string) usage.Query {
 	}
 }
 
-func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *site.Request) error {
 	query := s.newUsageQuery(r, r.Filter.Options.Get(byParameter))
 	query.Step = table.Step(r.URL.Query().Get(stepParameter))
 	if query.Step != "" && query.Filter.Since.IsZero() {
@@ -112,7 +113,7 @@ func (s *queryPages) handleUsageCSV(w http.ResponseWriter, r *Request) error {
 	if len(report.Removals) > 0 {
 		name += "-rows-removed"
 	}
-	SetAttachment(w, "text/csv; charset=utf-8", name+".csv")
+	site.SetAttachment(w, "text/csv; charset=utf-8", name+".csv")
 	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w, report.Warnings()...); err != nil {
@@ -125,7 +126,7 @@ type usageView struct {
 	Form filterForm
 	// By is the grouping, as the user would type it.
 	By        string
-	Groupings []Link
+	Groupings []site.Link
 	// Parameters are preserved when the user submits another grouping or comparison.
 	Parameters url.Values
 	// Error is shown instead of the results. The filter and groupings stay visible, so that the user can correct them.
@@ -138,7 +139,7 @@ type usageView struct {
 	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
 	LossesURL string
 	// HopLinks count at the outer and at the inner hop, or show each hop again.
-	HopLinks []Link
+	HopLinks []site.Link
 	// LeftOutNote and TotalCaveats stand beside the totals.
 	LeftOutNote  string
 	TotalCaveats []string
@@ -150,24 +151,24 @@ type usageView struct {
 	OmittedRows int
 
 	Comparison   *comparisonSummary
-	CompareLinks []Link
-	Downloads    []Link
+	CompareLinks []site.Link
+	Downloads    []site.Link
 }
 
 // measureTab shows the total of a measure, and leads to its chart.
 type measureTab struct {
-	Link
+	site.Link
 	Total measureCell
 }
 
 type usageRow struct {
 	// Series gives the row's color in the chart.
 	Series chartSeries
-	Name   Link
+	Name   site.Link
 	Cells  []measureCell
 }
 
-func (s *queryPages) handleUsage(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleUsage(w http.ResponseWriter, r *site.Request) error {
 	attributes, err := listRecentAttributes(r)
 	if err != nil {
 		return err
@@ -190,7 +191,7 @@ func (s *queryPages) handleUsage(w http.ResponseWriter, r *Request) error {
 
 	status := http.StatusOK
 	if err := s.queryUsage(r, query, &view); err != nil {
-		status, view.Error = StatusCode(err), s.FragmentError(err)
+		status, view.Error = site.StatusCode(err), s.FragmentError(err)
 	}
 	s.RenderPage(w, r, status, "Usage", "usage.html", view)
 	return nil
@@ -198,7 +199,7 @@ func (s *queryPages) handleUsage(w http.ResponseWriter, r *Request) error {
 
 // listRecentAttributes returns the attributes of the matching requests on the period's last UTC day with traffic, and
 // on the day before. If no request of those days matches, it returns the attributes of all their requests.
-func listRecentAttributes(r *Request) ([]string, error) {
+func listRecentAttributes(r *site.Request) ([]string, error) {
 	ctx, filter := r.Context(), r.Filter.Filter
 	if filter.Engine == table.EngineTrino {
 		return r.Querier.MetadataKeys(ctx, filter)
@@ -210,7 +211,7 @@ func listRecentAttributes(r *Request) ([]string, error) {
 			return nil, err
 		}
 		// Start at midnight, so that the query covers whole files and can use their cached results.
-		if since := x.Time.Time().Truncate(Day).Add(-Day); since.After(period.Since) {
+		if since := x.Time.Time().Truncate(site.Day).Add(-site.Day); since.After(period.Since) {
 			filter.Since, period.Since = since, since
 		}
 	}
@@ -223,7 +224,7 @@ func listRecentAttributes(r *Request) ([]string, error) {
 	return r.Querier.MetadataKeys(ctx, period)
 }
 
-func newGroupings(filter Filter, by []string, teamField string, attributes []string) []Link {
+func newGroupings(filter site.Filter, by []string, teamField string, attributes []string) []site.Link {
 	names := []string{teamField, "model"}
 	if teamField != "model" {
 		names = append(names, teamField+",model")
@@ -235,18 +236,18 @@ func newGroupings(filter Filter, by []string, teamField string, attributes []str
 	current := strings.Join(by, ",")
 	names = append(names, current)
 
-	var links []Link
+	var links []site.Link
 	for i, name := range names {
 		if slices.Index(names, name) == i {
-			target := filter.URL(UsagePath, byParameter, name, compareParameter, "")
-			links = append(links, Link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
+			target := filter.URL(site.UsagePath, byParameter, name, compareParameter, "")
+			links = append(links, site.Link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
 		}
 	}
 	return links
 }
 
 // queryUsage runs the usage query, and fills view with its results.
-func (s *queryPages) queryUsage(r *Request, query usage.Query, view *usageView) error {
+func (s *queryPages) queryUsage(r *site.Request, query usage.Query, view *usageView) error {
 	if len(query.By) == 0 {
 		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
 	}
@@ -299,15 +300,15 @@ func (s *queryPages) queryUsage(r *Request, query usage.Query, view *usageView) 
 
 	by := strings.Join(query.By, ",")
 	view.Chart.GroupBy = by // Without the fields of the hops, which the user has not chosen.
-	const downloadPath = UsagePath + "/download.csv"
-	view.Downloads = []Link{{Label: "Download CSV", URL: r.Filter.URL(downloadPath, byParameter, by)}}
-	if axis.Until.Sub(axis.Since) > 2*Day {
+	const downloadPath = site.UsagePath + "/download.csv"
+	view.Downloads = []site.Link{{Label: "Download CSV", URL: r.Filter.URL(downloadPath, byParameter, by)}}
+	if axis.Until.Sub(axis.Since) > 2*site.Day {
 		step := table.Day
 		if axis.step == table.Month {
 			step = table.Month
 		}
 		target := r.Filter.URL(downloadPath, byParameter, by, stepParameter, string(step))
-		view.Downloads = append(view.Downloads, Link{Label: "CSV per " + string(step), URL: target})
+		view.Downloads = append(view.Downloads, site.Link{Label: "CSV per " + string(step), URL: target})
 	}
 
 	if report.OmittedRows > 0 {
@@ -316,9 +317,9 @@ func (s *queryPages) queryUsage(r *Request, query usage.Query, view *usageView) 
 
 	field := query.By[len(query.By)-1]
 	if field != "revision" {
-		target := r.Filter.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+		target := r.Filter.URL(site.UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
 			compareParameter, "", table.WithoutParameter, "") // The hop that a bill leaves out has Revisions too.
-		view.CompareLinks = []Link{{Label: "Compare Revisions", URL: target}}
+		view.CompareLinks = []site.Link{{Label: "Compare Revisions", URL: target}}
 	}
 	values := r.Filter.Options.Get(compareParameter)
 	if field != "revision" && values == "" {
@@ -330,7 +331,7 @@ func (s *queryPages) queryUsage(r *Request, query usage.Query, view *usageView) 
 }
 
 // checkGrouping fails for a misspelled attribute. The page itself offers the team's, even if no request has it.
-func (s *queryPages) checkGrouping(r *Request, report *usage.Report) error {
+func (s *queryPages) checkGrouping(r *site.Request, report *usage.Report) error {
 	return report.CheckFields(r.Context(), r.Querier, attributeField(s.teamBy))
 }
 
@@ -349,8 +350,8 @@ func adviseOnTimeGrouping(err error, by []string) error {
 }
 
 // usageLossesURL leads to the missing events of a report, to which only the conditions on the service apply.
-func usageLossesURL(filter Filter) string {
-	losses := Filter{Period: filter.Period, Parameters: url.Values{}}
+func usageLossesURL(filter site.Filter) string {
+	losses := site.Filter{Period: filter.Period, Parameters: url.Values{}}
 	for name, values := range filter.Parameters {
 		if field := table.ParameterComparison(name, "").Field; field == "namespace" || field == "service" {
 			losses.Parameters[name] = values
@@ -361,7 +362,7 @@ func usageLossesURL(filter Filter) string {
 
 // addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
 // series, because a row's index selects its color.
-func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter Filter) {
+func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter site.Filter) {
 	columns := s.usageColumns(report)
 	cells := func(totals usage.Totals) (row []measureCell) {
 		for _, column := range columns {
@@ -389,15 +390,15 @@ func (s *queryPages) addUsageTable(view *usageView, report *usage.Report, filter
 	}
 }
 
-func newGroupLink(report *usage.Report, row usage.Row) Link {
-	return Link{Label: formatGroup(row.Values), URL: requestsURL(report.RequestsFilter(row))}
+func newGroupLink(report *usage.Report, row usage.Row) site.Link {
+	return site.Link{Label: formatGroup(row.Values), URL: requestsURL(report.RequestsFilter(row))}
 }
 
-func newHopLinks(report *usage.Report, filter Filter) (links []Link) {
+func newHopLinks(report *usage.Report, filter site.Filter) (links []site.Link) {
 	for _, choice := range report.HopChoices() {
 		query := filter.Query()
 		query[table.WithoutParameter] = report.Filter.Excluding(choice.Exclusions...).Values()[table.WithoutParameter]
-		links = append(links, NewFilterLink("Count at the "+choice.Name+" hop", UsagePath+"?"+query.Encode(), false))
+		links = append(links, site.NewFilterLink("Count at the "+choice.Name+" hop", site.UsagePath+"?"+query.Encode(), false))
 	}
 	if len(filter.Exclusions) > 0 {
 		links = append(links, filter.Link("Show each hop", table.WithoutParameter, ""))
@@ -409,10 +410,10 @@ func newHopLinks(report *usage.Report, filter Filter) (links []Link) {
 func requestsURL(filter table.Filter) string {
 	parameters := filter.Values()
 	if filter.Since.IsZero() && filter.Until.IsZero() {
-		parameters.Set(table.SinceParameter, AllTime)
+		parameters.Set(table.SinceParameter, site.AllTime)
 	}
 	query := parameters.Encode()
-	if len(query) > MaxFilterBytes {
+	if len(query) > site.MaxFilterBytes {
 		return ""
 	}
 	return "/?" + query

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -42,21 +43,21 @@ type usageChart struct {
 // omittedGroups counts the groups that a chart leaves out. Highest is the one with the highest Value, if that is known.
 type omittedGroups struct {
 	Count   int
-	Highest Link
+	Highest site.Link
 	Value   string
 }
 
 // revisionMark is the first request of a Revision. Its link compares the Revisions of the service.
 type revisionMark struct {
-	Link `json:"-"`
-	Time time.Time `json:"-"`
+	site.Link `json:"-"`
+	Time      time.Time `json:"-"`
 	// At is the mark's position on the time axis, and Number is its label. Nearby marks share a position and number.
 	At     time.Time `json:"at"`
 	Number int       `json:"number"`
 }
 
 // queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
-func queryUsageChart(r *Request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
+func queryUsageChart(r *site.Request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
 	view.NeedsPrice = measure.Name == usage.Cost("").Name
 	view.Name = measure.Label + " by " + strings.Join(report.By, " and ")
@@ -71,7 +72,7 @@ func queryUsageChart(r *Request, axis *timeAxis, report *usage.Report, measure u
 
 // querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
 // group. Hops get lines too, because a stack would add them up. It also fills the tables.
-func (c *usageChart) querySeries(r *Request, report *usage.Report, measure usage.Measure) error {
+func (c *usageChart) querySeries(r *site.Request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
 	query.IgnoresHops, query.KeepsLargest = true, false
 	groups := len(report.Rows) + report.OmittedRows
@@ -141,7 +142,7 @@ func (c *usageChart) querySeries(r *Request, report *usage.Report, measure usage
 }
 
 // listNewRevisions returns the Revisions of a report that had no request at all in the days before the period.
-func (c *usageChart) listNewRevisions(r *Request, report *usage.Report) (revisions []table.Group, err error) {
+func (c *usageChart) listNewRevisions(r *site.Request, report *usage.Report) (revisions []table.Group, err error) {
 	list := func(filter table.Filter) ([]table.Group, error) {
 		query := table.AggregateQuery{Filter: filter, GroupBy: usage.RevisionFields, Limit: table.MaxGroups}
 		result, err := r.Querier.Aggregate(r.Context(), query)
@@ -154,9 +155,9 @@ func (c *usageChart) listNewRevisions(r *Request, report *usage.Report) (revisio
 	revisions = slices.DeleteFunc(revisions, func(group table.Group) bool { return group.Values[2] == "" })
 
 	// Check the previous day first. That usually shows that no Revision is new, which saves reading a month.
-	midnight := c.Axis.Since.Truncate(Day)
+	midnight := c.Axis.Since.Truncate(site.Day)
 	for _, period := range []table.Filter{
-		{Since: midnight.Add(-Day), Until: midnight, Engine: report.Filter.Engine},
+		{Since: midnight.Add(-site.Day), Until: midnight, Engine: report.Filter.Engine},
 		{Since: c.Axis.Since.AddDate(0, 0, -newRevisionDays), Until: c.Axis.Since, Engine: table.EngineAuto},
 	} {
 		if err != nil || len(revisions) == 0 {
@@ -175,7 +176,7 @@ func (c *usageChart) listNewRevisions(r *Request, report *usage.Report) (revisio
 }
 
 // markRevisions marks the first request of each new Revision, whether or not that request matches the filter.
-func (c *usageChart) markRevisions(r *Request, report *usage.Report) error {
+func (c *usageChart) markRevisions(r *site.Request, report *usage.Report) error {
 	revisions, err := c.listNewRevisions(r, report)
 	if err != nil {
 		return err
@@ -207,9 +208,9 @@ func (c *usageChart) markRevisions(r *Request, report *usage.Report) error {
 		if first.IsZero() {
 			continue
 		}
-		target := r.Filter.URL(UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+		target := r.Filter.URL(site.UsagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
 			"namespace", revision.Values[0], "service", revision.Values[1], "revision", "", compareParameter, "")
-		name := Link{Label: formatGroup(revision.Values[2:]), URL: target}
+		name := site.Link{Label: formatGroup(revision.Values[2:]), URL: target}
 		c.Marks = append(c.Marks, revisionMark{Link: name, Time: first})
 	}
 	slices.SortFunc(c.Marks, func(a, b revisionMark) int { return a.Time.Compare(b.Time) })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -53,7 +54,7 @@ type phaseRow struct {
 }
 
 // queryComparison compares the values of the query's last field. names is the value of [compareParameter].
-func queryComparison(r *Request, query usage.Query, names string) (*comparisonSummary, error) {
+func queryComparison(r *site.Request, query usage.Query, names string) (*comparisonSummary, error) {
 	if names == "true" {
 		names = ""
 	}
@@ -73,7 +74,7 @@ func queryComparison(r *Request, query usage.Query, names string) (*comparisonSu
 	}
 	summary.OmittedPairs = len(comparison.Pairs) - len(summary.Pairs)
 	if names != "" {
-		summary.AllURL = r.Filter.URL(UsagePath, compareParameter, "true")
+		summary.AllURL = r.Filter.URL(site.UsagePath, compareParameter, "true")
 	} else if len(comparison.Pairs) > 0 {
 		baseline, candidate = comparison.Pairs[0].Baseline.Value, comparison.Pairs[0].Candidate.Value
 	}
@@ -91,7 +92,7 @@ func queryComparison(r *Request, query usage.Query, names string) (*comparisonSu
 	return summary, nil
 }
 
-func newPairView(r *Request, field string, pair compare.Pair) (view pairView, err error) {
+func newPairView(r *site.Request, field string, pair compare.Pair) (view pairView, err error) {
 	view = pairView{Pair: pair, PhaseColumns: compare.PhaseMeasures}
 	rows, omitted := pair.PhaseRows()
 	view.OmittedPhases = omitted
@@ -110,7 +111,7 @@ func newPairView(r *Request, field string, pair compare.Pair) (view pairView, er
 }
 
 // newRolloutCharts draws the timeline on which the verdict is based, so it needs no query. The pair must have a phase.
-func newRolloutCharts(r *Request, pair compare.Pair) ([]chart, error) {
+func newRolloutCharts(r *site.Request, pair compare.Pair) ([]chart, error) {
 	period := table.Filter{Since: pair.Phases[0].Since, Until: pair.Phases[len(pair.Phases)-1].Until}
 	// The baseline may have served alone for weeks, which would leave no space for the rollout.
 	if len(pair.Phases) > 1 && pair.Phases[0].Served == compare.OnlyBaseline {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/site"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -24,14 +25,14 @@ type valuesView struct {
 	// Omitted counts the values that the menu does not list. It is a lower bound if IsTruncated is true.
 	Omitted     int
 	IsTruncated bool
-	Unreadable  UnreadableView
+	Unreadable  site.UnreadableView
 	Error       string
-	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
+	// site.CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 }
 
 type valueOption struct {
-	Link
+	site.Link
 	Exchanges int
 }
 
@@ -52,7 +53,7 @@ func splitTools(sets []table.Group) []table.Group {
 }
 
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
-func (s *queryPages) handleValues(w http.ResponseWriter, r *Request) error {
+func (s *queryPages) handleValues(w http.ResponseWriter, r *site.Request) error {
 	field := r.PathValue("field")
 	filter := r.Filter.Bounded(r.Now).With(field, "")
 	groupBy := field
@@ -75,8 +76,8 @@ func (s *queryPages) handleValues(w http.ResponseWriter, r *Request) error {
 		Options:       []valueOption{{Link: r.Filter.AnyValueLink(field)}},
 		Omitted:       len(counts.Groups) - len(shown),
 		IsTruncated:   len(counts.Others) > 0,
-		CompleteUntil: CompleteUntil(counts),
-		Unreadable:    NewUnreadableView(counts.Unreadable),
+		CompleteUntil: site.CompleteUntil(counts),
+		Unreadable:    site.NewUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {
 		option := valueOption{Link: r.Filter.Toggle(field, count.Values[0]), Exchanges: count.Exchanges}
@@ -93,6 +94,6 @@ func (s *queryPages) handleValues(w http.ResponseWriter, r *Request) error {
 }
 
 // renderMenuError says in a menu what is wrong with the text of the search box.
-func (s *queryPages) renderMenuError(w http.ResponseWriter, _ *Request, err error) {
+func (s *queryPages) renderMenuError(w http.ResponseWriter, _ *site.Request, err error) {
 	s.Render(w, http.StatusBadRequest, "values.html", valuesView{Error: err.Error()})
 }
