@@ -28,7 +28,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/tuning"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	buildversion "github.com/sidenote-dev/sidenote/pkg/version"
@@ -62,7 +61,7 @@ func main() {
 	if err != nil {
 		configErrs = append(configErrs, fmt.Errorf("set SIDENOTE_CPU_REQUEST to a whole number of cores: %w", err))
 	}
-	adjustProcs := tuning.Start(int(requestedCores), tuning.MeasureLoad)
+	adjustProcs := startTuning(int(requestedCores), measureLoad)
 	if config.NextHop == nil { // KServe's batcher would inherit the slack, and send its batches late.
 		raiseTimerSlack()
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package tuning
+package main
 
 import (
 	"runtime"
@@ -19,7 +19,7 @@ func TestEnvironmentOverridesGCPercent(t *testing.T) {
 
 	for variable, want := range map[string]int{"": 50, "200": fromEnvironment} {
 		t.Setenv("GOGC", variable)
-		Start(1, func() float64 { runtime.Goexit(); return 0 })
+		startTuning(1, func() float64 { runtime.Goexit(); return 0 })
 		if got := debug.SetGCPercent(fromEnvironment); got != want {
 			t.Errorf("GOGC=%s: got %d percent, want %d", variable, got, want)
 		}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package tuning
+package main
 
 import (
 	"math/rand/v2"
@@ -71,7 +71,7 @@ func followScript(t *testing.T, requestedCores int) (step func(usedCores float64
 		runtime.GOMAXPROCS(procs)
 		debug.SetGCPercent(percent)
 	})
-	onSettings = Start(requestedCores, func() float64 {
+	onSettings = startTuning(requestedCores, func() float64 {
 		isMeasuring <- struct{}{}
 		usedCores, ok := <-loads
 		if !ok {

@@ -3,8 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package tuning fits the threads and the garbage collector of the Go runtime to the load of a sidecar.
-package tuning
+package main
 
 import (
 	"math"
@@ -18,6 +17,8 @@ import (
 
 	"go.uber.org/automaxprocs/maxprocs"
 )
+
+// This file fits the threads and the garbage collector of the Go runtime to the load of a sidecar.
 
 const (
 	// maxLoadProcs is the highest GOMAXPROCS that load alone can cause.
@@ -56,9 +57,9 @@ func nextProcs(current int, usedCores float64, minProcs, maxProcs int) int {
 	return max(min(next, maxLoadProcs, maxProcs), minProcs)
 }
 
-// Start adjusts GOMAXPROCS and GOGC to each measurement until the process exits, unless the user has set them. The result
+// startTuning adjusts GOMAXPROCS and GOGC to each measurement until the process exits, unless the user has set them. The result
 // adds threads while bodies are redacted. That overrides the user too, because rules arrive without a new Revision.
-func Start(requestedCores int, measure func() (usedCores float64)) (onSettings func(redactsBodies bool)) {
+func startTuning(requestedCores int, measure func() (usedCores float64)) (onSettings func(redactsBodies bool)) {
 	usualProcs, maxProcs := max(min(requestedCores, runtime.NumCPU()), 1), availableCores
 	if os.Getenv("GOMAXPROCS") != "" {
 		usualProcs, maxProcs = runtime.GOMAXPROCS(0), func() int { return 1 }
@@ -118,9 +119,9 @@ func availableCores() int {
 	return cores
 }
 
-// MeasureLoad returns the cores that the process uses in the next half second. The CPU classes of runtime/metrics would
+// measureLoad returns the cores that the process uses in the next half second. The CPU classes of runtime/metrics would
 // not do, because only a garbage collection updates them.
-func MeasureLoad() (usedCores float64) {
+func measureLoad() (usedCores float64) {
 	var before, after syscall.Rusage
 	start := time.Now()
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before) // It fails only for invalid arguments.
