@@ -6,7 +6,20 @@ SPDX-License-Identifier: Apache-2.0
 // Package check follows the path of an event through a cluster, and reports the first step at which it stops.
 //
 // [Collect] reads the cluster into a [Snapshot]. It only reads, and never calls a model. [Run] turns the Snapshot into
-// a [Report], without I/O. [ListModels] applies the same rules to many namespaces, for "sidenote list".
+// a [Report], without I/O.
+//
+// # Types
+//
+//   - collector owns the reads in progress. Each read writes only to its own [List] or [Item], and the caller waits for
+//     all of them before it reads a result, so the package has no lock.
+//   - [Snapshot] owns the objects that were read for one namespace, and the indexes over them.
+//   - [Model] owns the expected settings, the sidecars and the rules of one workload.
+//   - [Report] owns the results of the rules.
+//   - [Survey] owns the objects of one namespace or of all, and splits them into a Snapshot for each. Packages list and
+//     preview read the cluster through it.
+//   - [Coverage] is the conclusion of the rules about one Model if no sidecar is asked. Package list prints it.
+//
+// Only a Cluster must be safe for concurrent use.
 //
 // # Models
 //

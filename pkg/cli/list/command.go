@@ -3,6 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
+// Package list is the command "sidenote list". It prints how each model of a namespace or a cluster is logged. With -f, it
+// prints the result of package preview instead.
+//
+// [Inventory] is the command's output, and owns one [Item] for each model. [SourceRules] are the restrictions of an Item
+// that come from one object. These types only format a check.Coverage: the rules that decide whether a model is logged are
+// in package check. They do not change after [Models] has returned, so they need no lock.
+//
+// The scripts in pkg/cli/check/testdata test this package, because they compare it with "sidenote check" on one cluster.
 package list
 
 import (

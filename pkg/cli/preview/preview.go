@@ -3,6 +3,16 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
+// Package preview computes what the bindings in a file would change if they were applied, for "sidenote list -f".
+//
+// [ReadBindings] decodes a file into values of [FileBinding], each of which owns one binding that has passed the schema of
+// its CRD. [Bindings] validates them as the webhook would, and compares them with the stored bindings in a check.Survey.
+// Its [Result] owns one [ChangedService] for each service that would change. Package selection does the comparison, with
+// the code that the controller uses.
+//
+// No type has a lock. The only shared state is the schemas of the CRDs, which sync.OnceValues parses.
+//
+// The scripts in pkg/cli/check/testdata test this package on the same clusters as "sidenote check".
 package preview
 
 import (

@@ -258,7 +258,8 @@ func newChartTable(filter site.Filter, charts ...chart) chartTable {
 	for i := range len(axis.Bounds) - 1 {
 		row := chartTableRow{Start: slices.MaxFunc([]time.Time{axis.Bounds[i], axis.Since}, time.Time.Compare)}
 		end := slices.MinFunc([]time.Time{axis.Bounds[i+1], axis.Until}, time.Time.Compare)
-		row.URL = filter.URL("/", table.SinceParameter, site.FormatInstant(row.Start), table.UntilParameter, site.FormatInstant(end))
+		row.URL = filter.URL("/",
+			table.SinceParameter, site.FormatInstant(row.Start), table.UntilParameter, site.FormatInstant(end))
 		for _, series := range columns {
 			row.Cells = append(row.Cells, series.Texts[i])
 		}

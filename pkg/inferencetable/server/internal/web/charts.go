@@ -42,7 +42,7 @@ type chartsView struct {
 	IsEstimate, MixesHops bool
 	TotalCaveats          []string
 
-	// UsesTrino makes app.js stop refreshing the charts. site.CompleteUntil is how far Trino's data is complete, or zero.
+	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
 	UsesTrino     bool
 	CompleteUntil time.Time
 

@@ -30,7 +30,7 @@ type totalView struct {
 	Unsearched string
 	// Pseudonyms warns that the filter misses pseudonyms. It is shown beside the total, and so outlasts the polls.
 	Pseudonyms string
-	// site.CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
+	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
 	PollURL        string

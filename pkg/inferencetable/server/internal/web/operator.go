@@ -58,7 +58,11 @@ func New(options Options) http.Handler {
 	server := site.New(site.Options{
 		Authorize:  func(*http.Request) (site.Viewer, error) { return site.Viewer{Querier: options.Store}, nil },
 		IsOperator: true,
-		Notice:     options.Notice, Refusal: options.Refusal, Budget: options.Budget, Now: options.Now, Logger: options.Logger,
+		Notice:     options.Notice,
+		Refusal:    options.Refusal,
+		Budget:     options.Budget,
+		Now:        options.Now,
+		Logger:     options.Logger,
 	})
 
 	operator := &operatorPages{Server: server, store: options.Store, teamBy: options.TeamBy}

@@ -3,18 +3,6 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package web is the web UI of the inference table. It serves only HTML and what HTML refers to: programs use package
-// api.
-//
-// Each resource has one file. A handler parses the request, calls the table, and renders a typed view with the template
-// of the same name. If it returns an error instead, [site.StatusCode] chooses the status.
-//
-// There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
-// from [NewForTeams], is read-only. Only [operatorServer] holds the store, so the handlers of [Server] reach the table
-// through the Querier in their request, which is scoped for a team.
-//
-// Everything in an exchange is untrusted. Templates escape it, nothing in it is loaded or linked, and budgets bound how
-// much of it a page shows.
 package web
 
 import (

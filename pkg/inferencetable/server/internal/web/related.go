@@ -147,7 +147,7 @@ func turnDuration(turn *turnView) time.Duration {
 
 // contextView links an exchange to its conversation, its trace, and the other components that logged the same request.
 type contextView struct {
-	// site.ConversationURL is empty for an exchange without a conversation.
+	// ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
 	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that were searched.
 	Turn, Period         string

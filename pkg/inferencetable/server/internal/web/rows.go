@@ -70,7 +70,7 @@ type rowView struct {
 	Outputs, Features []site.CellView
 }
 
-// newRowsView shows the part of a batch that query selects. PageURL links to the same page with other parameters.
+// newRowsView shows the part of a batch that query selects. pageURL links to the same page with other parameters.
 func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...string) string) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
 	rowWindow := newTableWindow(query, site.RowIndexParameter, "rows", maxTableRows, batch.Count)

@@ -87,7 +87,9 @@ func querySortedList(r *site.Request, hits listHits) (page table.ConversationPag
 }
 
 // searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
-func (s *queryPages) searchMostExpensive(ctx context.Context, r *site.Request, query table.Query) iter.Seq2[table.Hit, error] {
+func (s *queryPages) searchMostExpensive(
+	ctx context.Context, r *site.Request, query table.Query,
+) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		if s.prices == nil {
 			return

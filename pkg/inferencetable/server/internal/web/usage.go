@@ -240,7 +240,9 @@ func newGroupings(filter site.Filter, by []string, teamField string, attributes 
 	for i, name := range names {
 		if slices.Index(names, name) == i {
 			target := filter.URL(site.UsagePath, byParameter, name, compareParameter, "")
-			links = append(links, site.Link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
+			links = append(links, site.Link{
+				Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current,
+			})
 		}
 	}
 	return links
@@ -398,7 +400,8 @@ func newHopLinks(report *usage.Report, filter site.Filter) (links []site.Link) {
 	for _, choice := range report.HopChoices() {
 		query := filter.Query()
 		query[table.WithoutParameter] = report.Filter.Excluding(choice.Exclusions...).Values()[table.WithoutParameter]
-		links = append(links, site.NewFilterLink("Count at the "+choice.Name+" hop", site.UsagePath+"?"+query.Encode(), false))
+		links = append(links, site.NewFilterLink("Count at the "+choice.Name+" hop",
+			site.UsagePath+"?"+query.Encode(), false))
 	}
 	if len(filter.Exclusions) > 0 {
 		links = append(links, filter.Link("Show each hop", table.WithoutParameter, ""))

@@ -27,7 +27,7 @@ type valuesView struct {
 	IsTruncated bool
 	Unreadable  site.UnreadableView
 	Error       string
-	// site.CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
+	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 }
 

@@ -3,6 +3,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
+// Package comparepage serves the forms that send recorded requests to a model: "Compare models" for the requests of a
+// filter, and "Send again" for one. Only the operator sees them. Package replaypage shows the results.
+//
+// The type pages has the handlers, and [Register] has their routes. It holds the replay cache, which has its own lock. A
+// latestExchanges owns the selection of one form, and a targetForm the fields that say where to send it. A replayJob owns
+// one running replay and its report. The package's only lock is in streamReplay, where it serializes the progress and the
+// writes to the response.
 package comparepage
 
 import (

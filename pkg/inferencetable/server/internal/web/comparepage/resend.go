@@ -30,7 +30,7 @@ const (
 
 type resendFormView struct {
 	ExchangeURL, DownloadURL, FileName string
-	// site.ConversationURL links to the form that replays the whole conversation. It is empty if the request belongs to none.
+	// ConversationURL links to the form that replays the whole conversation. It is empty if the request belongs to none.
 	ConversationURL string
 	// SkipReason says why the request cannot be replayed. If it is set, the page shows no form.
 	SkipReason string

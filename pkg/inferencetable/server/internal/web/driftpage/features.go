@@ -223,9 +223,10 @@ func newFeaturesView(r *site.Request, page *driftPage) featuresView {
 	}
 	for _, service := range page.services.Services {
 		id := serviceID(service)
+		pairs := slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})
 		view.Services = append(view.Services, site.Link{
 			Label:     service.String(),
-			URL:       r.Filter.URL(site.FeaturesPath, slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})...),
+			URL:       r.Filter.URL(site.FeaturesPath, pairs...),
 			IsCurrent: page.hasService && id == serviceID(page.service),
 		})
 	}

@@ -3,6 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
+// Package driftpage serves the tab Features: how the features and outputs of a service have drifted, and the requests
+// behind one feature. Both the operator and teams see it.
+//
+// The type pages has the handlers, and [Register] has their routes. It owns only the attribute that identifies a team,
+// which does not change, so it needs no lock. A driftPage owns the comparison for one request, and driftPeriods the
+// periods that it compares. The other types are views for the templates.
 package driftpage
 
 import (

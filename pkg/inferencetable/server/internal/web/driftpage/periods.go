@@ -66,7 +66,7 @@ func parsePeriodChoice(r *site.Request) (periodChoice, error) {
 	return choice, nil
 }
 
-// writtenUsualPeriod returns the request's URL parameters for the drift baseline, as pairs for [Filter.url].
+// writtenUsualPeriod returns the request's URL parameters for the drift baseline, as pairs for [site.Filter.URL].
 func writtenUsualPeriod(r *site.Request) []string {
 	const maxTimeBytes = 100
 
@@ -200,7 +200,7 @@ func chooseSplit(times []time.Time) (_ time.Time, isAtPause bool) {
 	return middle, false
 }
 
-// parameters returns the periods as pairs for [Filter.url].
+// parameters returns the periods as pairs for [site.Filter.URL].
 func (p driftPeriods) parameters() []string {
 	pairs := []string{
 		table.SinceParameter, site.FormatInstant(p.Current.Since), table.UntilParameter, site.FormatInstant(p.Current.Until),

@@ -33,7 +33,7 @@ const (
 	downloadDiffTime       = 200 * time.Millisecond
 )
 
-func (s *savedReplay) fileName(extension string) string {
+func (s *Saved) fileName(extension string) string {
 	return "replay-" + strutil.Truncate(s.From, 50) + "-to-" + strutil.Truncate(s.To, 50) + extension
 }
 
@@ -57,7 +57,7 @@ func (s *pages) handleReplayHTML(w http.ResponseWriter, r *site.Request) error {
 	}
 	entries := saved.cached.Entries("")
 
-	view := replayDownloadView{reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)}}
+	view := replayDownloadView{reportView: reportView{Saved: saved, Metrics: newReplayMetrics(&saved.Report.Report)}}
 	size := 0
 	for _, entry := range entries[:min(len(entries), maxDownloadResults)] {
 		pair, err := saved.read(r.Context(), entry, true)
@@ -144,7 +144,7 @@ func (s *pages) handleReplayJSON(w http.ResponseWriter, r *site.Request) error {
 	return nil
 }
 
-func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error {
+func writeReplayJSON(ctx context.Context, w io.Writer, saved *Saved) error {
 	// Write errors can be ignored below, because a bufio.Writer returns its first error from Flush.
 	output := bufio.NewWriter(w)
 	write := func(prefix string, value any) error {
@@ -199,7 +199,7 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 
 // readInOrder yields each replay result with its recorded exchange, without the recorded bodies. entries must be sorted
 // by request time, so that a single query can read all recorded exchanges.
-func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Entry) iter.Seq2[resultPair, error] {
+func (s *Saved) readInOrder(ctx context.Context, entries []replaycache.Entry) iter.Seq2[resultPair, error] {
 	return func(yield func(resultPair, error) bool) {
 		if len(entries) == 0 {
 			return

@@ -3,6 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
+// Package replaypage serves the tab Replays: the saved replays, the report of each, its results beside the recorded
+// exchanges, and its downloads. Only the operator sees it. It sends no request to a model: package comparepage does.
+//
+// The type pages has the handlers, and [Register] has their routes. It holds the replay cache, which has its own lock. A
+// [Saved] reads one replay for one request, and needs no lock. [StoredReport] is the format of a report in the cache. The
+// other types are views for the templates, such as comparisonView for the differences in one result.
 package replaypage
 
 import (

@@ -56,7 +56,7 @@ type replaysView struct {
 }
 
 type replaysEntry struct {
-	*savedReplay
+	*Saved
 	// PageURL links to the replay's page, and preserves the selected time range.
 	PageURL string
 }
@@ -88,7 +88,7 @@ func (s *pages) handleReplays(w http.ResponseWriter, r *site.Request) error {
 
 // reportView is the head of a replay's page and of its download.
 type reportView struct {
-	*savedReplay
+	*Saved
 	Metrics []replayMetric
 }
 
@@ -131,7 +131,7 @@ func (s *pages) handleReplay(w http.ResponseWriter, r *site.Request) error {
 	}
 
 	view := replayView{
-		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)},
+		reportView: reportView{Saved: saved, Metrics: newReplayMetrics(&saved.Report.Report)},
 		BackURL:    r.Filter.WithoutConditions().URL(site.ReplaysPath),
 		Outcomes:   newOutcomeLinks(saved, r.Filter),
 	}
@@ -173,7 +173,7 @@ func outcomeLabel(outcome string) string {
 	return cmp.Or(labels[outcome], outcome)
 }
 
-func newOutcomeLinks(saved *savedReplay, filter site.Filter) []site.Link {
+func newOutcomeLinks(saved *Saved, filter site.Filter) []site.Link {
 	newLink := func(label, outcome string, count int) site.Link {
 		return site.Link{
 			Label:     fmt.Sprintf("%s %s", label, format.Count(count)),
@@ -220,7 +220,7 @@ func newReplayMetric(name string, describe func(float64) string, recorded, repla
 }
 
 type replayResultView struct {
-	Replay    *savedReplay
+	Replay    *Saved
 	ReplayURL string
 	// Position counts from 1 among the Total results, the worst first.
 	Position, Total      int

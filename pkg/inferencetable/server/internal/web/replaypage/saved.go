@@ -47,8 +47,8 @@ type Selection struct {
 	HasMore  bool `json:"has_more,omitempty"`
 }
 
-// savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
-type savedReplay struct {
+// Saved reads one replay: its results from memory, and the recorded exchanges from the table.
+type Saved struct {
 	Name   string
 	Report *StoredReport
 	// From and To name the recorded and the new model.
@@ -61,7 +61,7 @@ type savedReplay struct {
 }
 
 // openReplay opens the replay that the path names.
-func (s *pages) openReplay(r *site.Request) (*savedReplay, error) {
+func (s *pages) openReplay(r *site.Request) (*Saved, error) {
 	cached, err := s.replays.Get(r.PathValue("name"))
 	if err != nil {
 		return nil, err
@@ -70,8 +70,8 @@ func (s *pages) openReplay(r *site.Request) (*savedReplay, error) {
 }
 
 // OpenSaved decodes the report of a cached replay.
-func OpenSaved(r *site.Request, cached *replaycache.Replay) (*savedReplay, error) {
-	saved := &savedReplay{Name: cached.Name, Report: new(StoredReport), cached: cached, recorded: r.Querier}
+func OpenSaved(r *site.Request, cached *replaycache.Replay) (*Saved, error) {
+	saved := &Saved{Name: cached.Name, Report: new(StoredReport), cached: cached, recorded: r.Querier}
 	if err := json.Unmarshal(cached.Report(), saved.Report); err != nil {
 		return nil, fmt.Errorf("decode the report of replay %s: %w", cached.Name, err)
 	}
@@ -79,13 +79,13 @@ func OpenSaved(r *site.Request, cached *replaycache.Replay) (*savedReplay, error
 }
 
 // Setup returns how the replay was run. It is never nil.
-func (s *savedReplay) Setup() *replay.Setup {
+func (s *Saved) Setup() *replay.Setup {
 	return cmp.Or(s.Report.Setup, &replay.Setup{})
 }
 
 // readResult returns a result. One whose response names no model, as an error does, gets the name of the new model,
 // because it has that of the recorded request.
-func (s *savedReplay) readResult(entry replaycache.Entry) (*table.Exchange, error) {
+func (s *Saved) readResult(entry replaycache.Entry) (*table.Exchange, error) {
 	x, err := s.cached.Read(entry)
 	if err == nil && x.ResponseModel == "" && (s.newModel != "" || x.HasFailed()) {
 		x.Model = s.newModel
@@ -94,7 +94,7 @@ func (s *savedReplay) readResult(entry replaycache.Entry) (*table.Exchange, erro
 }
 
 // nameModels sets From and To to the recorded and the new model's names, or to their services if those do not differ.
-func (s *savedReplay) nameModels(ctx context.Context) error {
+func (s *Saved) nameModels(ctx context.Context) error {
 	const sampledResults = 200
 
 	setup := s.Setup()
@@ -151,7 +151,7 @@ func serviceName(host string) string {
 }
 
 // Title summarizes the replay, such as "shop-a → shop-b: 7 of 13 changed".
-func (s *savedReplay) Title() string {
+func (s *Saved) Title() string {
 	report := s.Report
 	var counts []string
 	switch {
@@ -195,13 +195,13 @@ func SumCounts(counts map[string]int) (sum int) {
 }
 
 // DescribeFailure adds the name of the status to a kind of failure that is only a number.
-func (*savedReplay) DescribeFailure(kind string) string {
+func (*Saved) DescribeFailure(kind string) string {
 	status, _ := strconv.Atoi(kind) // Other kinds have no status text.
 	return strings.TrimSpace(kind + " " + http.StatusText(status))
 }
 
 // Started returns when the replay began, or 0 if its report does not record that.
-func (s *savedReplay) Started() table.Timestamp {
+func (s *Saved) Started() table.Timestamp {
 	if s.Report.Setup == nil {
 		return 0
 	}
@@ -209,17 +209,17 @@ func (s *savedReplay) Started() table.Timestamp {
 }
 
 // URL returns the path of the replay's page.
-func (s *savedReplay) URL() string {
+func (s *Saved) URL() string {
 	return Path(s.Name)
 }
 
 // Dropped returns how many of the replay's results were discarded for lack of memory. The report still counts them.
-func (s *savedReplay) Dropped() int {
+func (s *Saved) Dropped() int {
 	return max(s.Report.Requests-len(s.cached.Entries("")), 0)
 }
 
 // oldestFirst returns all results in the order of their requests.
-func (s *savedReplay) oldestFirst() []replaycache.Entry {
+func (s *Saved) oldestFirst() []replaycache.Entry {
 	entries := s.cached.Entries("")
 	slices.SortFunc(entries, func(a, b replaycache.Entry) int { return a.Key.Compare(b.Key) })
 	return entries
@@ -233,7 +233,7 @@ type resultPair struct {
 var errNoResult = fmt.Errorf("replay result %w", table.ErrNotFound)
 
 // find returns the index of a result among entries.
-func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, error) {
+func (s *Saved) find(entries []replaycache.Entry, key table.Key) (int, error) {
 	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == key })
 	switch {
 	case index >= 0:
@@ -246,7 +246,7 @@ func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, err
 }
 
 // read returns a result with its recorded exchange. Bodies are loaded if needsBodies is set or the output changed.
-func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
+func (s *Saved) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
 	replayed, err := s.readResult(entry)
 	if err != nil {
 		return resultPair{}, err
@@ -266,7 +266,7 @@ func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBo
 }
 
 // original returns the recorded exchange with a key, or nil if there is none. It skips unreadable files.
-func (s *savedReplay) original(ctx context.Context, key table.Key, columns table.Projection) (*table.Exchange, error) {
+func (s *Saved) original(ctx context.Context, key table.Key, columns table.Projection) (*table.Exchange, error) {
 	query := table.Query{Filter: key.Filter(), Projection: columns, Limit: 1}
 	for x, err := range table.SkipUnreadable(s.recorded.Select(ctx, query), nil) {
 		return x, err
@@ -284,7 +284,7 @@ type resultSummary struct {
 	Before, Now []markup.DiffSpan
 }
 
-func (s *savedReplay) summarize(pair resultPair) resultSummary {
+func (s *Saved) summarize(pair resultPair) resultSummary {
 	replayed := pair.replayed
 	summary := resultSummary{
 		Label:   outcomeLabel(replayed.Outcome),
@@ -326,7 +326,7 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	return summary
 }
 
-func (s *savedReplay) excerptChange(pair resultPair) (before, now string) {
+func (s *Saved) excerptChange(pair resultPair) (before, now string) {
 	if difference := s.Report.Setup.Comparer().Compare(pair.recorded, pair.replayed); difference.Share > 0 {
 		return difference.Before, difference.Now
 	}
