@@ -78,8 +78,7 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	logged := s.bindings.ComponentModel(isvc, component, decision)
 	logged.Sink = status.Sink
 	m.setSettings(s, logged)
-	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&
-		templateID(m.routes[0].revision) == templateID(&service.Spec.Template)
+	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil && m.routes[0].templateID == m.templateID()
 	if servesTemplate {
 		// Keep only the attributes in the controller's status, which reflects the cluster's deny lists.
 		maps.DeleteFunc(m.Settings.Metadata, func(name, _ string) bool {

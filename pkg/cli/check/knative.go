@@ -108,6 +108,9 @@ type route struct {
 	revision *Revision
 	// container names the Revision's container that runs the agent, or is empty.
 	container string
+	// args are the arguments of the Revision's sidecar, and templateID is the ID in them.
+	args       []string
+	templateID string
 	// config is what the agent's arguments say, or the default without an agent.
 	config agentconfig.Config
 	// hasForeignAgent is true if the Revision's agent belongs to another service. container is then empty.
@@ -136,11 +139,11 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 	for i := range m.routes {
 		r := &m.routes[i]
 		r.revision = s.revisionsByName[r.RevisionName]
-		var args []string
 		if r.revision != nil {
-			r.container, args = findAgent(r.revision)
+			r.container, r.args = findAgent(r.revision)
 		}
-		r.config, _ = agentconfig.Parse(args) // The agent reports invalid arguments itself.
+		r.config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
+		r.templateID = r.config.Settings.TemplateID
 		if r.config.BelongsToAnotherService(s.Namespace + "/" + service.Name) {
 			r.container, r.config, r.hasForeignAgent = "", agentconfig.Default(), true
 		}
@@ -223,7 +226,7 @@ func (m *managedModel) setSettings(s *Snapshot, logged selection.Model) {
 	if dynamic != nil {
 		if config.HasController() {
 			record := m.service.Spec.Template.Annotations[bindings.LastValuesAnnotationKey]
-			dynamic.ScopeMetadata(templateID(&m.service.Spec.Template), agentconfig.ParseLastValues(record))
+			dynamic.ScopeMetadata(m.templateID(), agentconfig.ParseLastValues(record))
 		}
 		if logged.Sink == nil {
 			dynamic.Sink.URL = ""
@@ -232,10 +235,14 @@ func (m *managedModel) setSettings(s *Snapshot, logged selection.Model) {
 	m.Settings = config.SettingsFor(dynamic)
 }
 
-// templateID returns the ID in the arguments of a template's or Revision's agent. A Revision with the ID of its
-// service's template has the service's current annotations.
-func templateID(template *corev1.PodTemplateSpec) string {
-	_, args := findAgent(template)
+// templateID returns the ID in the arguments of the sidecar in the service's template. A Revision with the same ID has
+// the service's current annotations.
+func (m *managedModel) templateID() string {
+	_, args := findAgent(&m.service.Spec.Template)
+	// Parsing is costly, and one of the Revisions usually has the same arguments.
+	if r := findFunc(m.routes, func(r *route) bool { return slices.Equal(r.args, args) }); r != nil {
+		return r.templateID
+	}
 	config, _ := agentconfig.Parse(args)
 	return config.Settings.TemplateID
 }

@@ -161,10 +161,19 @@ type objectPointer[T any] interface {
 	metav1.Object
 }
 
-// distribute appends each item to the list of its namespace.
+// distribute adds each item to the list of its namespace. The API server sorts the items by namespace, so that list can
+// usually be a part of from instead of a copy.
 func distribute[T any, P objectPointer[T]](from List[T], listIn func(namespace string) *List[T]) {
-	for i := range from.Items {
-		to := listIn(P(&from.Items[i]).GetNamespace())
-		to.Items = append(to.Items, from.Items[i])
+	for rest := from.Items; len(rest) > 0; {
+		namespace, end := P(&rest[0]).GetNamespace(), 1
+		for end < len(rest) && P(&rest[end]).GetNamespace() == namespace {
+			end++
+		}
+		if to := listIn(namespace); to.Items == nil {
+			to.Items = slices.Clip(rest[:end])
+		} else {
+			to.Items = append(to.Items, rest[:end]...)
+		}
+		rest = rest[end:]
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -166,14 +167,21 @@ func IsAllowedInURL(name string) bool {
 	return isKnown && settingsType.Field(index).Tag.Get("url") == "yes"
 }
 
-// fieldIndexes maps the YAML names of a struct's fields to their indexes.
+// indexesByType caches the results of fieldIndexes, because reading the tags costs more than parsing a document.
+var indexesByType sync.Map
+
+// fieldIndexes maps the YAML names of a struct's fields to their indexes. The caller must not change the result.
 func fieldIndexes(structType reflect.Type) map[string]int {
+	if indexes, isCached := indexesByType.Load(structType); isCached {
+		return indexes.(map[string]int)
+	}
 	indexes := make(map[string]int)
 	for i := range structType.NumField() {
 		if name, _, _ := strings.Cut(structType.Field(i).Tag.Get("yaml"), ","); name != "-" {
 			indexes[name] = i
 		}
 	}
+	indexesByType.Store(structType, indexes)
 	return indexes
 }
 

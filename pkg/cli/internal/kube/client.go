@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,6 +103,10 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values, result 
 		*raw = body
 		return nil
 	}
+	// This form reads the body only once. Its errors can quote a value, so json.Unmarshal reports them.
+	if DecodeWithPaths(body, result) == nil {
+		return nil
+	}
 	if err := json.Unmarshal(body, result); err != nil {
 		return fmt.Errorf("decode %s: %w", path, err)
 	}
@@ -124,7 +129,8 @@ func (c *Client) listTablePods(ctx context.Context, namespace string) ([]corev1.
 // List reads all pages of a list with get, which is [Client.Get] or a wrapper of it.
 func List[T any](
 	ctx context.Context, get func(context.Context, string, url.Values, any) error, path string, selectors url.Values,
-) (items []T, _ error) {
+) ([]T, error) {
+	var pages [][]T
 	query := url.Values{"limit": {pageSize}}
 	maps.Copy(query, selectors)
 	for {
@@ -135,9 +141,9 @@ func List[T any](
 		if err := get(ctx, path, query, &page); err != nil {
 			return nil, err
 		}
-		items = append(items, page.Items...)
+		pages = append(pages, page.Items)
 		if page.Metadata.Continue == "" {
-			return items, nil
+			return slices.Concat(pages...), nil
 		}
 		query.Set("continue", page.Metadata.Continue)
 	}
