@@ -58,7 +58,8 @@ func nextProcs(current int, usedCores float64, minProcs, maxProcs int) int {
 }
 
 // startTuning adjusts GOMAXPROCS and GOGC to each measurement until the process exits, unless the user has set them.
-// The result adds threads while bodies are redacted. That overrides the user too, because rules arrive without a new Revision.
+// The result adds threads while bodies are redacted. That overrides the user too, because rules arrive without a new
+// Revision.
 func startTuning(requestedCores int, measure func() (usedCores float64)) (onSettings func(redactsBodies bool)) {
 	usualProcs, maxProcs := max(min(requestedCores, runtime.NumCPU()), 1), availableCores
 	if os.Getenv("GOMAXPROCS") != "" {

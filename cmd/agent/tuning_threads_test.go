@@ -60,7 +60,7 @@ func TestProcsSettle(t *testing.T) {
 	}
 }
 
-// followScript calls Start. step makes it measure a load, and returns GOMAXPROCS once it has reacted.
+// followScript calls startTuning. step makes it measure a load, and returns GOMAXPROCS once it has reacted.
 func followScript(t *testing.T, requestedCores int) (step func(usedCores float64) int, onSettings func(bool)) {
 	t.Helper()
 	t.Setenv("GOMAXPROCS", "") // This also hides the machine's CPU limit.

@@ -68,7 +68,7 @@ func (s *Server) Render(w http.ResponseWriter, status int, templateName string, 
 	s.Write(w, templateName, view)
 }
 
-// Write continues a response that render has begun.
+// Write continues a response that Render has begun.
 func (s *Server) Write(w http.ResponseWriter, templateName string, view any) {
 	if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.Logger().Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))

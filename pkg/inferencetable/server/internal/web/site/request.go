@@ -22,7 +22,7 @@ type Viewer struct {
 	Querier table.Querier
 	// Account is charged for the memory of the user's pages.
 	Account string
-	// Groups are the user's groups, and teams the teams that those grant. The operator has neither.
+	// Groups are the user's groups, and Teams the teams that those grant. The operator has neither.
 	Groups, Teams []string
 }
 
