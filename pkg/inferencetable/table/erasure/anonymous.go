@@ -64,14 +64,6 @@ func (w *walker) countAnonymous(ctx context.Context) error {
 	return w.addAnonymous(ctx, filter)
 }
 
-// scope selects the rows of the erasure's namespace, team and period.
-func (w *walker) scope() table.Filter {
-	filter := w.team
-	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
-	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
-	return filter
-}
-
 func (w *walker) addAnonymous(ctx context.Context, filter table.Filter) error {
 	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace", "service"}, Limit: table.MaxGroups}
 	found, err := w.Querier.Aggregate(ctx, query)

@@ -36,28 +36,6 @@ func (w *walker) eraseNamedScores(ctx context.Context) error {
 	return nil
 }
 
-// eraseScores deletes the scores of targets on all servers. The targets must fit into [table.MaxScoreTargetBytes].
-func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
-	if w.copy != nil {
-		return w.copyTargets(ctx, targets) // Every row comes here before it is erased.
-	}
-	if w.isPreview || !w.hasScores {
-		return nil
-	}
-	for _, server := range w.Servers {
-		erased, err := server.EraseScores(ctx, w.request.Filter, trimTargets(targets))
-		w.result.Add(erased)
-		if err != nil {
-			return fmt.Errorf("erase scores: %w", err)
-		}
-	}
-	w.scoreTargets += len(targets)
-	if w.request.Progress != nil && len(targets) > 0 {
-		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
-	}
-	return nil
-}
-
 // trimTargets returns the rows with only what identifies their scores.
 func trimTargets(targets []*table.Exchange) (trimmed []*table.Exchange) {
 	for _, x := range targets {

@@ -3,27 +3,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package erasure defines an erasure ([Request], [Result]). [Table] erases what goes with its matches:
-//
-//   - their scores;
-//   - the other half of each whose events were not joined;
-//   - the exchanges that are derived from them;
-//   - the GETs of their responses;
-//   - the inner hops of derived exchanges, and of all matches of an erasure by user or session.
-//
-// It only reports the other hops of its matches, and the other turns of their conversations and stored histories.
-//
-// Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row
-// is erased before that row, so that a second run finds all that an interrupted one has left.
 package erasure
 
 import (
 	"context"
 	"fmt"
-	"iter"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
 // Table erases the linked rows and the scores of an erasure's matches across all servers of an inference table.
@@ -129,68 +115,4 @@ func (w *walker) run(ctx context.Context) (Result, error) {
 		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
 	return w.result, err
-}
-
-func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
-	if w.isPreview {
-		return nil
-	}
-	for _, server := range w.Servers {
-		if err := server.DropOtherEvents(ctx, halves); err != nil {
-			return fmt.Errorf("drop the other events of split requests: %w", err)
-		}
-	}
-	return nil
-}
-
-// eraseRows erases one batch of linked rows. Rows that match the filter are left to the caller of [Table.Erase].
-func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
-	rows, err := w.withoutMatches(ctx, rows)
-	if err != nil || len(rows) == 0 {
-		return err
-	}
-	if w.isPreview {
-		for _, x := range rows {
-			w.previewed[hop.NewRef(x)] = x
-		}
-		return nil
-	}
-	for _, server := range w.Servers {
-		erasure, err := server.EraseRows(ctx, rows, w.request.Reason)
-		w.result.Add(erasure)
-		if err != nil {
-			return fmt.Errorf("erase linked requests: %w", err)
-		}
-	}
-	for _, x := range rows {
-		delete(w.kept, hop.NewRef(x))
-	}
-	return nil
-}
-
-// Server is what [Table.Erase] needs from each table server. The exchanges passed to its methods may come from another
-// server, and carry only [table.ShortColumns]. [table.MaxScoreTargetBytes] limits their total size per call.
-type Server interface {
-	table.Querier
-
-	// DropOtherEvents makes the server drop the missing event of each unpaired request or response in halves, should that
-	// event arrive later.
-	DropOtherEvents(ctx context.Context, halves []*table.Exchange) error
-	// EraseRows permanently deletes exchanges, but neither their scores nor what is linked to them. The reason is as in
-	// a [Request].
-	EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (Result, error)
-	// PurgeCaches drops all that the server has read from the storage. Call it for each server after the last one has
-	// erased: until then, a server may cache rows that another server flushes and then erases.
-	PurgeCaches(ctx context.Context) error
-
-	// FindScores searches all versions of the scores, by the filter's period, and its text or user. It yields each
-	// match as a scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If
-	// the server has never stored a score, it yields only [table.ErrNotFound].
-	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
-	// ReadScores yields the score versions that EraseScores would delete, as FindScores does but with their explanations.
-	ReadScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) iter.Seq2[*table.Exchange, error]
-	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
-	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)
-	// HoldScores pauses the attaching of scores to exchanges until release is called. New scores are queued meanwhile.
-	HoldScores(ctx context.Context) (release func(), err error)
 }

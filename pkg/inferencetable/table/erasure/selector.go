@@ -8,15 +8,12 @@ package erasure
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/split"
-	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
 const (
@@ -90,18 +87,6 @@ func newWalker(t Table, request Request) (*walker, error) {
 		previewed:     make(map[hop.Ref]*table.Exchange),
 		kept:          make(map[hop.Ref]KeptExchange),
 	}, nil
-}
-
-// isRetention reports whether a filter names at most a namespace, a team, a service, a component and a period. Such an
-// erasure is about a place and not about a person, so the rows of other places are no leftovers.
-func isRetention(filter table.Filter, teamBy string) bool {
-	places := []string{"namespace", "service", "component", "time", table.TeamField(teamBy), table.MetadataPrefix + teamBy}
-	isOther := func(c table.Comparison) bool { return !slices.Contains(places, c.Field) }
-	return !filter.HasWords() && !filter.HasIDs() && !slices.ContainsFunc(filter.Conditions(), isOther)
-}
-
-func (w *walker) isConfined() bool {
-	return len(w.team.Where) > 0
 }
 
 func (w *walker) walk(ctx context.Context) error {
@@ -220,92 +205,6 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	return split.NewSet(w.TeamBy, others).Rows(), nil
 }
 
-// followHops erases the rows that downstream services logged for the same requests, such as a model behind a gateway, if
-// the request is a user's or a copy. For other rows, it only reports them. It reads all links first, because
-// a deletion could make an ambiguous link look unique.
-func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth int) error {
-	takesInnerHops := func(x *table.Exchange) bool {
-		return x.DerivedFrom != "" || (depth == 0 && w.matcher.HasIdentity())
-	}
-	rows = slices.DeleteFunc(slices.Clone(rows), func(x *table.Exchange) bool {
-		isMatchOrFetch := depth == 0 || (x.ResponseID != "" && isFetch(x))
-		return !takesInnerHops(x) && !(w.listsLinks && isMatchOrFetch)
-	})
-
-	// levels groups the inner hops by their position in the chain.
-	levels := make(map[int][]*table.Exchange)
-	for some := range slices.Chunk(rows, chainRows) {
-		chains, err := hop.Finder{Querier: w.Querier, Among: w.team, Unreadable: &w.unreadable}.Find(ctx, some)
-		if err != nil {
-			return err
-		}
-		// Also look up other teams' linked rows, but only to report them as not erased. They must not affect what is erased.
-		wider := chains
-		if w.isConfined() {
-			wider, err = hop.Finder{Querier: w.Querier}.Find(ctx, some)
-			if err != nil {
-				return err
-			}
-		}
-		kept := make(map[KeptReason][]*table.Exchange)
-		for i, chain := range chains {
-			taken := []*table.Exchange{some[i]}
-			for level, x := range chain.Inner() {
-				if takesInnerHops(some[i]) && w.mayErase(taken, x) {
-					taken = append(taken, x)
-					levels[chain.Index+level] = append(levels[chain.Index+level], x)
-				}
-			}
-			for _, x := range slices.Concat(chain.Hops, chain.Candidates, wider[i].Hops, wider[i].Candidates) {
-				if !hop.Contains(taken, x) {
-					reason := w.explainKept(some[i], chain, x)
-					kept[reason] = append(kept[reason], x)
-				}
-			}
-		}
-		if err := w.keepAll(ctx, kept); err != nil {
-			return err
-		}
-	}
-
-	for _, level := range slices.Backward(slices.Sorted(maps.Keys(levels))) {
-		if err := w.take(ctx, levels[level], depth+1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// mayErase reports whether the downstream row x may be erased. It must share the tenant of taken[0], name no other
-// user, and link directly to one of taken, the rows already chosen.
-func (w *walker) mayErase(taken []*table.Exchange, x *table.Exchange) bool {
-	isSameTenant := x.Tenant(w.TeamBy) == taken[0].Tenant(w.TeamBy)
-	isDirect := slices.ContainsFunc(taken, func(outer *table.Exchange) bool { return hop.Fit(outer, x) })
-	return isSameTenant && !namesOtherUser(x, taken[0]) && isDirect
-}
-
-// explainKept returns the reason why x is not erased, although it may belong to the same request as an erased row.
-func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.Exchange) KeptReason {
-	switch {
-	case x.Tenant(w.TeamBy) != erased.Tenant(w.TeamBy):
-		return KeptOtherTeam
-	case hop.Contains(chain.Candidates, x):
-		return KeptCandidate
-	case hop.Contains(chain.Outer(), x):
-		return KeptOuterHop
-	case namesOtherUser(x, erased):
-		return KeptOtherUser
-	case hop.Contains(chain.Inner(), x) && hop.Fit(erased, x):
-		return KeptInnerHop
-	default:
-		return KeptIndirect
-	}
-}
-
-func namesOtherUser(x, erased *table.Exchange) bool {
-	return x.UserID != "" && pseudonym.Normalize(x.UserID) != pseudonym.Normalize(erased.UserID)
-}
-
 // take erases linked rows, after first erasing the rows and scores that depend on them.
 func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) error {
 	if depth > maxDepth {
@@ -317,65 +216,4 @@ func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) er
 		}
 		return w.eraseRows(ctx, batch)
 	})
-}
-
-// keep records linked rows as not erased. Another link may still erase them later.
-func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason KeptReason) error {
-	if w.isKeptFull {
-		return nil
-	}
-	rows, err := w.withoutMatches(ctx, w.withoutOpen(rows))
-	for _, x := range rows {
-		if len(w.kept) == maxKept {
-			w.isKeptFull = true
-			break
-		}
-		w.kept[hop.NewRef(x)] = NewKeptExchange(x, reason)
-	}
-	return err
-}
-
-func (w *walker) keepAll(ctx context.Context, rows map[KeptReason][]*table.Exchange) error {
-	for _, reason := range slices.Sorted(maps.Keys(rows)) {
-		if err := w.keep(ctx, rows[reason], reason); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// listKept returns the newest row first. Erased in that order, no turn leaves a later one.
-func (w *walker) listKept() []KeptExchange {
-	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ KeptExchange) bool { return w.previewed[ref] != nil })
-	return slices.SortedFunc(maps.Values(w.kept), func(a, b KeptExchange) int {
-		return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
-	})
-}
-
-// withoutMatches omits the rows that match the erasure's filter. A text filter needs a query, as rows lack bodies.
-func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]*table.Exchange, error) {
-	filter := w.request.Filter
-	if !filter.HasWords() {
-		return slices.DeleteFunc(slices.Clone(rows), w.matcher.Matches), nil
-	}
-
-	var matches []*table.Exchange
-	err := inBatches(rows, func(some []*table.Exchange) error {
-		filter.IDs = nil
-		for _, x := range some {
-			filter.IDs = append(filter.IDs, x.CorrelationID)
-		}
-		found := w.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
-		for x, err := range table.SkipUnreadable(found, &w.unreadable) {
-			if err != nil {
-				return fmt.Errorf("search linked requests: %w", err)
-			}
-			matches = append(matches, x)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(slices.Clone(rows), split.NewSet(w.TeamBy, matches).Contains), nil
 }
