@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
 // tokenPattern matches the words of which each body and each version of a score has its own.
@@ -109,11 +110,11 @@ func (s *randomShop) storedTokens() map[string]bool {
 			}
 			all.WriteString(x.Request + x.Response)
 		}
-		for row, err := range server.ReadScores(s.t.Context(), table.Filter{Text: "Token"}, nil) {
+		for version, err := range server.ReadScores(s.t.Context(), table.Filter{Text: "Token"}, scoring.Targets{}) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			all.WriteString(row.ScoreExplanation)
+			all.WriteString(version.Score().Explanation)
 		}
 	}
 	return findTokens(all.Bytes())

@@ -29,6 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
@@ -44,6 +45,10 @@ var (
 		Request:       `{"text":"<Zürich>"}`,
 		RequestBinary: []byte{0, 0xFF},
 		Metadata:      map[string]string{"team": "risk"},
+	}
+	sampleTargets = scoring.Targets{
+		Exchanges: []*table.Exchange{sampleExchange},
+		Scores:    []scoring.Version{scoring.WaitingVersion(table.Score{Exchange: "c-2", Name: "topic", Label: "tax"})},
 	}
 	sampleFilter = table.Filter{
 		Where: map[string][]string{"status": {"5xx"}, "team": {" a&b=c "}, "metadata.text": {"x"}, "metadata._limit": {"y"}},
@@ -82,18 +87,20 @@ func (f *fakeStore) record(arguments ...any) error {
 	return f.err
 }
 
-func (f *fakeStore) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
-	return f.Select(ctx, table.Query{Filter: filter})
+func (f *fakeStore) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[scoring.Version, error] {
+	return scoring.Versions(f.Select(ctx, table.Query{Filter: filter}))
 }
 
 func (f *fakeStore) ReadScores(
-	_ context.Context, filter table.Filter, targets []*table.Exchange,
-) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) { yield(sampleExchange, f.record(filter, targets)) }
+	_ context.Context, filter table.Filter, targets scoring.Targets,
+) iter.Seq2[scoring.Version, error] {
+	return func(yield func(scoring.Version, error) bool) {
+		yield(scoring.NewVersion(sampleExchange), f.record(filter, len(targets.Scores), targets.Rows()))
+	}
 }
 
-func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*table.Exchange) (erasure.Result, error) {
-	return erasure.Result{Scores: 3}, f.record(filter, x)
+func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, targets scoring.Targets) (erasure.Result, error) {
+	return erasure.Result{Scores: 3}, f.record(filter, len(targets.Scores), targets.Rows())
 }
 
 func (f *fakeStore) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
@@ -273,12 +280,14 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 		}}
 		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: map[string]string{"team": " a&b=c "}, Await: true})
 	},
-	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
+	"FindScores": func(ctx context.Context, s fullStore) (any, error) {
+		return collect(scoring.Rows(s.FindScores(ctx, sampleFilter)))
+	},
 	"ReadScores": func(ctx context.Context, s fullStore) (any, error) {
-		return collect(s.ReadScores(ctx, sampleFilter, []*table.Exchange{sampleExchange}))
+		return collect(scoring.Rows(s.ReadScores(ctx, sampleFilter, sampleTargets)))
 	},
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
-		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
+		return s.EraseScores(ctx, sampleFilter, sampleTargets)
 	},
 	"PurgeCaches": func(ctx context.Context, s fullStore) (any, error) {
 		return nil, s.PurgeCaches(ctx)

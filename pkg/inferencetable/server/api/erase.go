@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/readlog"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )
 
@@ -56,7 +57,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 }
 
 func (s *Server) findScores(w http.ResponseWriter, r *http.Request, params parameters) error {
-	return s.writeStream(w, r, table.Hits(s.store.FindScores(r.Context(), params.filter)))
+	return s.writeStream(w, r, table.Hits(scoring.Rows(s.store.FindScores(r.Context(), params.filter))))
 }
 
 func (s *Server) readScores(w http.ResponseWriter, r *http.Request, params parameters) error {
@@ -64,7 +65,8 @@ func (s *Server) readScores(w http.ResponseWriter, r *http.Request, params param
 	if err != nil {
 		return err
 	}
-	return s.writeStream(w, r, table.Hits(s.store.ReadScores(r.Context(), params.filter, targets)))
+	versions := s.store.ReadScores(r.Context(), params.filter, scoring.ParseTargets(targets))
+	return s.writeStream(w, r, table.Hits(scoring.Rows(versions)))
 }
 
 func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params parameters) error {
@@ -73,7 +75,7 @@ func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params para
 		return err
 	}
 	return s.streamErasure(w, r, func(ctx context.Context, _ func(erasure.Progress)) (erasure.Result, error) {
-		return s.store.EraseScores(ctx, params.filter, targets)
+		return s.store.EraseScores(ctx, params.filter, scoring.ParseTargets(targets))
 	})
 }
 
@@ -209,23 +211,24 @@ func (c *Client) Erase(ctx context.Context, erase erasure.Request) (erasure.Resu
 }
 
 // FindScores implements [erasure.Server].
-func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
-	return table.Exchanges(c.getStream(ctx, request{isInternal: true, path: "/scores/search", filter: filter}))
+func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[scoring.Version, error] {
+	req := request{isInternal: true, path: "/scores/search", filter: filter}
+	return scoring.Versions(table.Exchanges(c.getStream(ctx, req)))
 }
 
 // ReadScores implements [erasure.Server].
 func (c *Client) ReadScores(
-	ctx context.Context, filter table.Filter, targets []*table.Exchange,
-) iter.Seq2[*table.Exchange, error] {
+	ctx context.Context, filter table.Filter, targets scoring.Targets,
+) iter.Seq2[scoring.Version, error] {
 	req := request{isInternal: true, path: "/scores/read", filter: filter}
-	return table.Exchanges(c.getStream(ctx, req.withTargets(targets)))
+	return scoring.Versions(table.Exchanges(c.getStream(ctx, req.withTargets(targets.Rows()))))
 }
 
 // EraseScores implements [erasure.Server].
 func (c *Client) EraseScores(
-	ctx context.Context, filter table.Filter, targets []*table.Exchange,
+	ctx context.Context, filter table.Filter, targets scoring.Targets,
 ) (erasure.Result, error) {
-	return c.postTargets(ctx, request{isInternal: true, path: "/scores/erase", filter: filter}, targets)
+	return c.postTargets(ctx, request{isInternal: true, path: "/scores/erase", filter: filter}, targets.Rows())
 }
 
 // DropOtherEvents implements [erasure.Server].

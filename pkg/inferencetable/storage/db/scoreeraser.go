@@ -29,11 +29,11 @@ func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
 }
 
 // FindScores implements [erasure.Server].
-func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
-		matcher, err := scoring.NewMatcher(filter, nil, db.options.TeamBy)
+func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[scoring.Version, error] {
+	return func(yield func(scoring.Version, error) bool) {
+		matcher, err := scoring.NewMatcher(filter, scoring.Targets{}, db.options.TeamBy)
 		if err != nil {
-			yield(nil, err)
+			yield(scoring.Version{}, err)
 			return
 		}
 		store, err := db.scores.openExisting(ctx)
@@ -41,7 +41,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			err = fmt.Errorf("scores %w", table.ErrNotFound)
 		}
 		if err != nil {
-			yield(nil, err)
+			yield(scoring.Version{}, err)
 			return
 		}
 		// Refresh the listings: another server may just have flushed the scores or their exchanges.
@@ -56,7 +56,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			score := entry.Score
 			score.Explanation = ""
 			isMatch := matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
-			if isMatch && !yield(scoring.Row(&table.Exchange{CorrelationID: score.Exchange}, score, ""), nil) {
+			if isMatch && !yield(scoring.WaitingVersion(score), nil) {
 				return
 			}
 		}
@@ -70,7 +70,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 					}
 					row.ScoreExplanation = ""
 				}
-				if !yield(row, err) {
+				if !yield(scoring.NewVersion(row), err) {
 					return
 				}
 			}
@@ -106,13 +106,13 @@ func (db *DB) searchScores(
 
 // ReadScores implements [erasure.Server].
 func (db *DB) ReadScores(
-	ctx context.Context, filter table.Filter, targets []*table.Exchange,
-) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
+	ctx context.Context, filter table.Filter, targets scoring.Targets,
+) iter.Seq2[scoring.Version, error] {
+	return func(yield func(scoring.Version, error) bool) {
 		matcher, invalidErr := scoring.NewMatcher(filter, targets, db.options.TeamBy)
 		store, err := db.scores.openExisting(ctx)
 		if err := cmp.Or(invalidErr, err); err != nil {
-			yield(nil, err)
+			yield(scoring.Version{}, err)
 			return
 		}
 		if store == nil {
@@ -120,15 +120,15 @@ func (db *DB) ReadScores(
 		}
 		for _, entry := range store.waiting.All() {
 			isMatch := matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
-			if isMatch && !yield(scoring.Row(&table.Exchange{CorrelationID: entry.Score.Exchange}, entry.Score, ""), nil) {
+			if isMatch && !yield(scoring.WaitingVersion(entry.Score), nil) {
 				return
 			}
 		}
-		if len(targets) == 0 && !filter.HasWords() {
+		if targets.Len() == 0 && !filter.HasWords() {
 			return
 		}
 		candidates := matcher.Files().Filter()
-		for _, x := range targets {
+		for _, x := range targets.Rows() {
 			candidates.IDs = append(candidates.IDs, x.CorrelationID)
 		}
 		for row, err := range db.searchScores(ctx, store, candidates, table.AllColumns) {
@@ -136,7 +136,7 @@ func (db *DB) ReadScores(
 			if err == nil {
 				selected, err = matcher.Select(ctx, rowset.Rows{row}, rowset.Selection{0})
 			}
-			if (err != nil || len(selected) > 0) && !yield(row, err) {
+			if (err != nil || len(selected) > 0) && !yield(scoring.NewVersion(row), err) {
 				return
 			}
 		}
@@ -144,7 +144,7 @@ func (db *DB) ReadScores(
 }
 
 // EraseScores implements [erasure.Server].
-func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (erasure.Result, error) {
+func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets scoring.Targets) (erasure.Result, error) {
 	matcher, err := scoring.NewMatcher(filter, targets, db.options.TeamBy)
 	if err != nil {
 		return erasure.Result{}, err

@@ -37,31 +37,36 @@ func (s *batchSize) hasMaxBytes() bool {
 	return s.rowBytes >= table.MaxScoreTargetBytes
 }
 
-// batches splits rows into groups that each fit into one request to a server. An error ends the sequence.
-func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
-	return func(yield func([]*table.Exchange, error) bool) {
-		var batch []*table.Exchange
+// batches splits rows or scores into groups that each fit into one request to a server. rowOf returns an item in the
+// form in which it is sent. An error ends the sequence.
+func batches[T any](items iter.Seq2[T, error], rowOf func(T) *table.Exchange) iter.Seq2[[]T, error] {
+	return func(yield func([]T, error) bool) {
+		var batch []T
 		var size batchSize
-		for x, err := range rows {
+		for item, err := range items {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			// The next query resumes after a key, so rows with the same key must stay in one batch.
-			hasMaxRows := size.hasMaxIDs() && batch[len(batch)-1].Key() != x.Key()
+			// The next query resumes after a key, so rows with the same key must be in the same batch.
+			hasMaxRows := size.hasMaxIDs() && rowOf(batch[len(batch)-1]).Key() != rowOf(item).Key()
 			if hasMaxRows || size.hasMaxBytes() {
 				if !yield(batch, nil) {
 					return
 				}
 				batch, size = nil, batchSize{}
 			}
-			batch = append(batch, x)
-			size.add(x)
+			batch = append(batch, item)
+			size.add(rowOf(item))
 		}
 		if len(batch) > 0 {
 			yield(batch, nil)
 		}
 	}
+}
+
+func rowBatches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
+	return batches(rows, func(x *table.Exchange) *table.Exchange { return x })
 }
 
 func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) error {
@@ -72,7 +77,7 @@ func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) err
 			}
 		}
 	}
-	for batch, err := range batches(all) {
+	for batch, err := range rowBatches(all) {
 		if err == nil {
 			err = handle(batch)
 		}
@@ -85,12 +90,12 @@ func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) err
 
 // readBatches passes the rows that match filter to handle, in batches. It reads only [table.ShortColumns], so no
 // bodies. Each batch's query ends before handle runs, because handle cannot purge files that a query still uses.
-func (w *walker) readBatches(
+func (t Table) readBatches(
 	ctx context.Context, filter table.Filter, unreadable *table.UnreadableFiles, handle func([]*table.Exchange) error,
 ) error {
 	query := table.Query{Filter: filter, Projection: table.ShortColumns}
 	for hasMore := true; hasMore; {
-		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), unreadable))
+		batch, err := firstBatch(table.SkipUnreadable(t.Querier.Select(ctx, query), unreadable))
 		if err != nil {
 			return fmt.Errorf("find the requests to erase: %w", err)
 		}
@@ -115,7 +120,7 @@ func isFull(batch []*table.Exchange) bool {
 }
 
 func firstBatch(rows iter.Seq2[*table.Exchange, error]) ([]*table.Exchange, error) {
-	for batch, err := range batches(rows) {
+	for batch, err := range rowBatches(rows) {
 		return batch, err
 	}
 	return nil, nil

@@ -11,26 +11,47 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/split"
 )
 
-// isRetention reports whether a filter names at most a namespace, a team, a service, a component and a period. Such an
-// erasure is about a place and not about a person, so the rows of other places are no leftovers.
+// criteria is an erasure's filter in the forms that a pass needs, with the table to which it applies. It never changes.
+type criteria struct {
+	Table
+	filter  table.Filter
+	matcher *rowfilter.Matcher
+	// team is the namespace and team part of the filter. Links are followed only to rows that match it.
+	team table.Filter
+}
+
+func newCriteria(t Table, filter table.Filter) (*criteria, error) {
+	filter.TeamBy = t.TeamBy
+	matcher, err := rowfilter.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+	return &criteria{Table: t, filter: filter, matcher: matcher, team: table.Filter{}.Within(filter, t.TeamBy)}, nil
+}
+
+// isRetention reports whether a filter specifies at most a namespace, a team, a service, a component and a period.
+// That erasure is about a place and not about a person, so it does not report the linked rows in other places.
 func isRetention(filter table.Filter, teamBy string) bool {
 	places := []string{"namespace", "service", "component", "time", table.TeamField(teamBy), table.MetadataPrefix + teamBy}
 	isOther := func(c table.Comparison) bool { return !slices.Contains(places, c.Field) }
 	return !filter.HasWords() && !filter.HasIDs() && !slices.ContainsFunc(filter.Conditions(), isOther)
 }
 
-func (w *walker) isConfined() bool {
-	return len(w.team.Where) > 0
+func (c *criteria) isConfined() bool {
+	return len(c.team.Where) > 0
 }
 
-// withoutMatches omits the rows that match the erasure's filter. A text filter needs a query, as rows lack bodies.
-func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]*table.Exchange, error) {
-	filter := w.request.Filter
+// withoutMatches omits the rows that match the erasure's filter. A text needs a query, as the rows have no bodies.
+func (c *criteria) withoutMatches(
+	ctx context.Context, rows []*table.Exchange, unreadable *table.UnreadableFiles,
+) ([]*table.Exchange, error) {
+	filter := c.filter
 	if !filter.HasWords() {
-		return slices.DeleteFunc(slices.Clone(rows), w.matcher.Matches), nil
+		return slices.DeleteFunc(slices.Clone(rows), c.matcher.Matches), nil
 	}
 
 	var matches []*table.Exchange
@@ -39,8 +60,8 @@ func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]
 		for _, x := range some {
 			filter.IDs = append(filter.IDs, x.CorrelationID)
 		}
-		found := w.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
-		for x, err := range table.SkipUnreadable(found, &w.unreadable) {
+		found := c.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+		for x, err := range table.SkipUnreadable(found, unreadable) {
 			if err != nil {
 				return fmt.Errorf("search linked requests: %w", err)
 			}
@@ -51,13 +72,13 @@ func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(rows), split.NewSet(w.TeamBy, matches).Contains), nil
+	return slices.DeleteFunc(slices.Clone(rows), split.NewSet(c.TeamBy, matches).Contains), nil
 }
 
 // scope selects the rows of the erasure's namespace, team and period.
-func (w *walker) scope() table.Filter {
-	filter := w.team
-	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
+func (c *criteria) scope() table.Filter {
+	filter := c.team
+	filter.Since, filter.Until = c.filter.Since, c.filter.Until
 	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
 	return filter
 }

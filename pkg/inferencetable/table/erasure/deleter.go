@@ -10,36 +10,52 @@ import (
 	"fmt"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
-// eraseScores deletes the scores of targets on all servers. The targets must fit into [table.MaxScoreTargetBytes].
-func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
-	if w.copy != nil {
-		return w.copyTargets(ctx, targets) // Every row comes here before it is erased.
-	}
-	if w.isPreview || !w.hasScores {
+// deleter is the [handler] of an erasure. It deletes each batch on all servers before it returns.
+type deleter struct {
+	servers []Server
+	request Request
+	// kept loses the rows that are deleted.
+	kept *keptRows
+	// skipsScores is true if the table has never stored a score.
+	skipsScores bool
+
+	// scoreTargets counts the rows and scores for which the servers have deleted scores.
+	scoreTargets int
+	// result sums up the results of the servers, including those of failed calls.
+	result Result
+}
+
+func (d *deleter) handleRows(ctx context.Context, rows []*table.Exchange) error {
+	return d.eraseScores(ctx, scoring.Targets{Exchanges: rows})
+}
+
+func (d *deleter) handleScores(ctx context.Context, scores []scoring.Version) error {
+	return d.eraseScores(ctx, scoring.Targets{Scores: scores})
+}
+
+func (d *deleter) eraseScores(ctx context.Context, targets scoring.Targets) error {
+	if d.skipsScores {
 		return nil
 	}
-	for _, server := range w.Servers {
-		erased, err := server.EraseScores(ctx, w.request.Filter, trimTargets(targets))
-		w.result.Add(erased)
+	for _, server := range d.servers {
+		erased, err := server.EraseScores(ctx, d.request.Filter, targets)
+		d.result.Add(erased)
 		if err != nil {
 			return fmt.Errorf("erase scores: %w", err)
 		}
 	}
-	w.scoreTargets += len(targets)
-	if w.request.Progress != nil && len(targets) > 0 {
-		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
+	d.scoreTargets += targets.Len()
+	if d.request.Progress != nil && targets.Len() > 0 {
+		d.request.Progress(Progress{Stage: StageScores, Done: d.scoreTargets})
 	}
 	return nil
 }
 
-func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
-	if w.isPreview {
-		return nil
-	}
-	for _, server := range w.Servers {
+func (d *deleter) handleHalves(ctx context.Context, halves []*table.Exchange) error {
+	for _, server := range d.servers {
 		if err := server.DropOtherEvents(ctx, halves); err != nil {
 			return fmt.Errorf("drop the other events of split requests: %w", err)
 		}
@@ -47,27 +63,16 @@ func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) 
 	return nil
 }
 
-// eraseRows erases one batch of linked rows. Rows that match the filter are left to the caller of [Table.Erase].
-func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
-	rows, err := w.withoutMatches(ctx, rows)
-	if err != nil || len(rows) == 0 {
-		return err
-	}
-	if w.isPreview {
-		for _, x := range rows {
-			w.previewed[hop.NewRef(x)] = x
-		}
-		return nil
-	}
-	for _, server := range w.Servers {
-		erasure, err := server.EraseRows(ctx, rows, w.request.Reason)
-		w.result.Add(erasure)
+func (d *deleter) handleLinked(ctx context.Context, rows []*table.Exchange) error {
+	for _, server := range d.servers {
+		erased, err := server.EraseRows(ctx, rows, d.request.Reason)
+		d.result.Add(erased)
 		if err != nil {
 			return fmt.Errorf("erase linked requests: %w", err)
 		}
 	}
 	for _, x := range rows {
-		delete(w.kept, hop.NewRef(x))
+		d.kept.remove(x)
 	}
 	return nil
 }

@@ -21,9 +21,9 @@ func isFetch(x *table.Exchange) bool {
 	return x.Method == "GET" || strings.Contains(x.Path, x.ResponseID)
 }
 
-// followFetches erases the GET requests that fetched the stored responses of rows. For a background request, only the
-// GET contains the answer, and a GET lacks a body that could name the user.
-func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
+// followFetches selects the GET requests that fetched the stored responses of rows. For a background request, only the
+// GET contains the answer, and a GET has no body that could identify the user.
+func (s *selector) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
 	creators := make(map[string][]*table.Exchange)
 	earliest := table.MaxTimestamp
 	for _, x := range rows {
@@ -31,7 +31,7 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !isFetch(x)
 		// Search for GETs of the response only in an erasure by user or session, or for a call to the Responses API.
 		// Otherwise erasing a month of chats would rescan all newer files for each batch of rows.
-		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
+		isWorthSearch := s.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
 		if isCreator && isWorthSearch {
 			creators[x.ResponseID] = append(creators[x.ResponseID], x)
 			earliest = min(earliest, x.Time)
@@ -41,16 +41,16 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 		return nil
 	}
 
-	filter := w.team
+	filter := s.team
 	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
-	return w.readBatches(ctx, filter, &w.unreadable, func(fetches []*table.Exchange) error {
+	return s.readBatches(ctx, filter, s.unreadable, func(fetches []*table.Exchange) error {
 		var own, ofOtherUsers []*table.Exchange
 		for _, x := range fetches {
 			if !isFetch(x) {
 				continue
 			}
 			for _, creator := range creators[x.ResponseID] {
-				isLinked := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
+				isLinked := x.Service == creator.Service && x.Tenant(s.TeamBy) == creator.Tenant(s.TeamBy)
 				if isLinked && namesOtherUser(x, creator) {
 					ofOtherUsers = append(ofOtherUsers, x)
 				} else if isLinked {
@@ -58,9 +58,9 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 				}
 			}
 		}
-		if err := w.keep(ctx, ofOtherUsers, KeptOtherUser); err != nil {
+		if err := s.keep(ctx, ofOtherUsers, KeptOtherUser); err != nil {
 			return err
 		}
-		return w.take(ctx, own, depth+1)
+		return s.take(ctx, own, depth+1)
 	})
 }

@@ -24,7 +24,7 @@ import (
 type storedHistories struct {
 	// since has the time of the oldest match at each endpoint.
 	since map[endpoint]table.Timestamp
-	// ids has what a request can name to continue a match or a later turn: responses, items and conversations.
+	// ids has the responses, items and conversations by which a request can continue a match or a later turn.
 	ids map[historyID]bool
 }
 
@@ -70,7 +70,7 @@ func (h *storedHistories) add(tenant table.Digest, ids ...string) {
 	}
 }
 
-// addTurn notes the IDs by which a request can continue a whole row.
+// addTurn notes the IDs by which a request can continue a complete row.
 func (h *storedHistories) addTurn(tenant table.Digest, x *table.Exchange) {
 	h.add(tenant, x.ResponseID, x.ConversationID)
 	items, _ := llmrequest.OutputItems(x.ResponseBody())
@@ -79,14 +79,14 @@ func (h *storedHistories) addTurn(tenant table.Digest, x *table.Exchange) {
 	}
 }
 
-// isContinuedBy reports whether a whole row refers to a match, or to a later turn that has been added.
+// isContinuedBy reports whether a complete row refers to a match, or to a later turn that has been added.
 func (h *storedHistories) isContinuedBy(tenant table.Digest, x *table.Exchange) bool {
 	request := contents.BriefRequest(x.Decoder(), x.RequestBody())
 	references := llmrequest.ItemReferences(x.RequestBody())
 	if previousID := cmp.Or(request.PreviousResponseID, echoedPreviousID(x)); previousID != "" {
 		references = append(references, previousID)
 	}
-	// The conversation links a turn whose predecessor was not logged, and the turns that name a server's conversation.
+	// The conversation links a turn whose predecessor was not logged, and the turns that specify a server's conversation.
 	if len(references) > 0 || request.ServerConversationID != "" {
 		references = append(references, x.ConversationID)
 	}
@@ -102,29 +102,29 @@ func echoedPreviousID(x *table.Exchange) string {
 }
 
 // keepLaterTurns reports the later turns of the stored histories that have a match.
-func (w *walker) keepLaterTurns(ctx context.Context) error {
-	for at, since := range w.histories.since {
-		filter := w.team.With("namespace", at.namespace).With("service", at.service).With("path", at.path)
+func (f *turnFinder) keepLaterTurns(ctx context.Context) error {
+	for at, since := range f.histories.since {
+		filter := f.team.With("namespace", at.namespace).With("service", at.service).With("path", at.path)
 		filter.Since = since.Time()
 		if payload.ForPath(at.path).Protocol() == payload.ProtocolAnthropic {
 			filter.Text = "previous_message_id" // Most clients of this API resend their history, and need not be read.
 		}
 		var later []*table.Exchange
-		found := w.Querier.Select(ctx, table.Query{Filter: filter, OldestFirst: true})
-		for x, err := range table.SkipUnreadable(found, &w.unreadable) {
+		found := f.Querier.Select(ctx, table.Query{Filter: filter, OldestFirst: true})
+		for x, err := range table.SkipUnreadable(found, f.unreadable) {
 			if err != nil {
 				return fmt.Errorf("look for later turns: %w", err)
 			}
-			tenant := x.Tenant(w.TeamBy)
+			tenant := x.Tenant(f.TeamBy)
 			switch {
-			case w.matcher.Matches(x):
-				w.histories.addTurn(tenant, x)
-			case len(later) <= maxKept && w.histories.isContinuedBy(tenant, x):
-				w.histories.addTurn(tenant, x)
+			case f.matcher.Matches(x):
+				f.histories.addTurn(tenant, x)
+			case len(later) <= maxKept && f.histories.isContinuedBy(tenant, x):
+				f.histories.addTurn(tenant, x)
 				later = append(later, table.ShortColumns.Apply(x))
 			}
 		}
-		if err := w.keep(ctx, later, KeptLaterTurn); err != nil {
+		if err := f.kept.add(ctx, later, KeptLaterTurn); err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,7 @@ func (m Matches) String() string {
 	return text
 }
 
-// CheckLimit refuses matches that exceed MaxDelete. The error matches [table.ErrInvalid].
+// CheckLimit rejects matches that exceed MaxDelete. The error matches [table.ErrInvalid].
 func (r Request) CheckLimit(matches Matches) error {
 	if r.MaxDelete == nil || matches.Total() <= *r.MaxDelete {
 		return nil

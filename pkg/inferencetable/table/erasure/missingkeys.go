@@ -19,10 +19,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
-// maxMissingKeys limits the keys that are named, because a client can send a pseudonym of any key.
+// maxMissingKeys limits the keys that are reported, because a client can send a pseudonym of any key.
 const maxMissingKeys = 20
 
-// maxGroups limits the pseudonyms that one query returns, because one is enough to name its key.
+// maxGroups limits the pseudonyms that one query returns, because one is enough to identify its key.
 const maxGroups = 100
 
 // warningTimeout bounds the search for pseudonyms beside a query, which reads a column of all rows in its scope.

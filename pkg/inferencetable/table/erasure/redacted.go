@@ -13,7 +13,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
 // maxListedValues limits the values of one field in RedactedRows.Filter. A field with more values gets no condition.
@@ -30,21 +29,21 @@ type RedactedRows struct {
 }
 
 // countRedacted sets Result.Redacted. It reads rows, because there may be too many sessions to group by.
-func (w *walker) countRedacted(ctx context.Context) error {
-	others, wanted := w.splitRedactable()
+func (l *leftoverCounter) countRedacted(ctx context.Context) error {
+	others, wanted := l.splitRedactable()
 	if len(wanted) == 0 || !others.Admits("redacted", "true") {
 		return nil
 	}
 	others = others.With("redacted", "true")
 
 	count, listed := 0, map[string][]string{}
-	rows := w.Querier.Select(ctx, table.Query{Filter: others, Projection: table.ShortColumns})
-	for x, err := range table.SkipUnreadable(rows, &w.unreadable) {
+	rows := l.Querier.Select(ctx, table.Query{Filter: others, Projection: table.ShortColumns})
+	for x, err := range table.SkipUnreadable(rows, l.unreadable) {
 		if err != nil {
 			return fmt.Errorf("count the requests with redacted values: %w", err)
 		}
 		stored, mayMatch := readRedactable(x, wanted)
-		isErased := w.previewed[hop.NewRef(x)] != nil
+		isErased := l.previewed.contains(x)
 		if isErased || !mayMatch || !slices.ContainsFunc(slices.Collect(maps.Values(stored)), table.HasPlaceholder) {
 			continue
 		}
@@ -62,18 +61,18 @@ func (w *walker) countRedacted(ctx context.Context) error {
 			delete(listed, redactedSession)
 		}
 		maps.Copy(others.Where, listed)
-		w.result.Redacted = []RedactedRows{{Exchanges: count, Filter: others.Values().Encode()}}
+		l.result.Redacted = []RedactedRows{{Exchanges: count, Filter: others.Values().Encode()}}
 	}
 	return nil
 }
 
 // splitRedactable separates the filter's values that redaction may have replaced from its other conditions.
-func (w *walker) splitRedactable() (others table.Filter, wanted map[string][]string) {
-	others, wanted = w.request.Filter, map[string][]string{}
-	for name, values := range w.request.Filter.Where {
+func (l *leftoverCounter) splitRedactable() (others table.Filter, wanted map[string][]string) {
+	others, wanted = l.filter, map[string][]string{}
+	for name, values := range l.filter.Where {
 		attribute := table.ParseField(name).MetadataKey
 		switch {
-		case slices.ContainsFunc(values, table.HasPlaceholder), attribute != "" && attribute == w.TeamBy:
+		case slices.ContainsFunc(values, table.HasPlaceholder), attribute != "" && attribute == l.TeamBy:
 		case name == "session_id", attribute == cloudevent.SessionID:
 			wanted["session_id"] = values
 			others = others.With(name, "")

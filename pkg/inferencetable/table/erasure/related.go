@@ -12,10 +12,9 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
-// MaxRelatedIDs limits how many conversations or traces a query names, to keep it short.
+// MaxRelatedIDs limits how many conversations or traces a query lists, to keep it short.
 const MaxRelatedIDs = 1000
 
 // RelatedRows describes rows that an erasure leaves, although they share a trace with its matches. That is a reason to
@@ -30,21 +29,23 @@ type RelatedRows struct {
 
 // findAnonymousInTraces counts the anonymous rows that the erasure would leave in the matched traces, even outside its
 // period.
-func (w *walker) findAnonymousInTraces(ctx context.Context) (RelatedRows, error) {
-	identity, ids := w.matcher.IdentityColumn(), slices.Sorted(maps.Keys(w.matchedTraces))
+func findAnonymousInTraces(
+	ctx context.Context, c *criteria, matchedTraces map[string]bool, previewed linkedRows,
+) (RelatedRows, error) {
+	identity, ids := c.matcher.IdentityColumn(), slices.Sorted(maps.Keys(matchedTraces))
 	if identity == nil || len(ids) == 0 {
 		return RelatedRows{}, nil
 	}
 	related := RelatedRows{IsPartial: len(ids) > MaxRelatedIDs}
-	related.Filter = w.team.Without(identity.Name, table.AnyValue).With("trace_id", "")
+	related.Filter = c.team.Without(identity.Name, table.AnyValue).With("trace_id", "")
 	related.Filter.Where["trace_id"] = ids[:min(len(ids), MaxRelatedIDs)]
 	traces := make(map[string]bool)
-	found := w.Querier.Select(ctx, table.Query{Filter: related.Filter, Projection: table.ShortColumns})
+	found := c.Querier.Select(ctx, table.Query{Filter: related.Filter, Projection: table.ShortColumns})
 	for x, err := range table.SkipUnreadable(found, nil) {
 		if err != nil {
 			return RelatedRows{}, fmt.Errorf("count the other requests with the same trace_id: %w", err)
 		}
-		if w.previewed[hop.NewRef(x)] == nil {
+		if !previewed.contains(x) {
 			related.Count++
 			traces[x.TraceID] = true
 		}

@@ -46,10 +46,10 @@ type Request struct {
 	AllowsOpaqueBodies bool
 	// AllowsLinked accepts that linked exchanges are kept.
 	AllowsLinked bool
-	// AllowedAnonymous lists the services whose rows without a user or session ID may stay, or contains [AllServices]. It
+	// AllowedAnonymous lists the services whose rows without a user or session ID may be kept, or contains [AllServices]. It
 	// is valid only in an erasure by user, session or pseudonym.
 	AllowedAnonymous []string
-	// AllowedMissingKeys lists the IDs of the keys whose pseudonyms may stay unchecked: see [Table.FindMissingKeys].
+	// AllowedMissingKeys lists the IDs of the keys whose pseudonyms need not be checked: see [Table.FindMissingKeys].
 	AllowedMissingKeys []string
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(Progress)
@@ -93,7 +93,7 @@ func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
 			}
 			conditions, _ := table.SplitSearch(term)
 			start := brokenCondition.FindString(term)
-			// Refuse a malformed condition, such as user_id= or user_id==42, which would silently miss the user.
+			// Reject a malformed condition, such as user_id= or user_id==42, which would silently miss the user.
 			if start != "" && (len(conditions) == 0 || strings.HasPrefix(term, start+"=")) {
 				return table.Filter{}, table.Invalidf("refusing to erase by %.100q: write a condition as name=value, "+
 					"or put a text in double quotes", term)
@@ -108,7 +108,7 @@ func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
 	return table.ParseFilter(values, now)
 }
 
-// Validate refuses requests that are unsafe to erase by, such as an empty filter. The error matches [table.ErrInvalid].
+// Validate rejects requests that are unsafe to erase by, such as an empty filter. The error matches [table.ErrInvalid].
 func (r Request) Validate() error {
 	if r.Filter.Search != "" {
 		return table.Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
@@ -140,17 +140,17 @@ func (r Request) Validate() error {
 			return table.Invalidf("cannot allow the missing key %.100q: give the 8 digits that follow psn_", id)
 		}
 	}
-	// Refuse negations. For example, status!=200 would match every request that still awaits its response, and a
+	// Reject negations. For example, status!=200 would match every request that still awaits its response, and a
 	// misspelled value would match everything.
 	if negations := r.Filter.Negations(); len(negations) > 0 {
 		return table.Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
-	// Refuse conditions on scores. Scores are deleted first, so a retry could no longer find their exchanges.
+	// Reject conditions on scores. Scores are deleted first, so a retry could no longer find their exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}
-	// Refuse to compare an attribute. It would miss the masked values, and the name may be a misspelled column.
+	// Reject to compare an attribute. It would miss the masked values, and the name may be a misspelled column.
 	comparesAttribute := func(c table.Comparison) bool { return c.ParsedField().IsMetadata() }
 	if i := slices.IndexFunc(r.Filter.Comparisons, comparesAttribute); i >= 0 {
 		return table.Invalidf("refusing to erase by %.100q, which compares an attribute and not a column: "+
@@ -170,7 +170,7 @@ func (r Request) Validate() error {
 	return ValidateReason(r.Reason)
 }
 
-// RequireLimit refuses an erasure by text without MaxDelete, because a text can match by chance. option is the caller's
+// RequireLimit rejects an erasure by text without MaxDelete, because a text can match by chance. option is the caller's
 // name for MaxDelete. The error matches [table.ErrInvalid].
 func (r Request) RequireLimit(option string) error {
 	if !r.Filter.HasWords() || r.MaxDelete != nil {

@@ -39,7 +39,7 @@ type Result struct {
 	// CoversLateEvents is true if the server will also drop matching events that predate the erasure but arrive after it.
 	// The server does so for rowfilter.TombstoneLifetime.
 	CoversLateEvents bool `json:"covers_late_events,omitempty"`
-	// KnowsAttributes is true if the filter names metadata attributes, and this or an earlier erasure matched by each of
+	// KnowsAttributes is true if the filter has metadata attributes, and this or an earlier erasure matched by each of
 	// them. The caller then must not report the names as misspelled, even if no row with them is left.
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
@@ -126,7 +126,7 @@ func (r *Result) Add(part Result) {
 	r.AddUnreadable(part.Unreadable...)
 }
 
-// AddUnreadable inserts files into r.Unreadable, which stays sorted and free of duplicates.
+// AddUnreadable inserts files into r.Unreadable, and keeps it sorted and free of duplicates.
 func (r *Result) AddUnreadable(files ...*table.UnreadableError) {
 	byName := func(a, b *table.UnreadableError) int { return strings.Compare(a.File, b.File) }
 	for _, file := range files {

@@ -10,6 +10,7 @@ import (
 	"iter"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
 // Server is what [Table.Erase] needs from each table server. The exchanges passed to its methods may come from another
@@ -28,13 +29,12 @@ type Server interface {
 	PurgeCaches(ctx context.Context) error
 
 	// FindScores searches all versions of the scores, by the filter's period, and its text or user. It yields each
-	// match as a scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If
-	// the server has never stored a score, it yields only [table.ErrNotFound].
-	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
+	// match without its explanation. If the server has never stored a score, it yields only [table.ErrNotFound].
+	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[scoring.Version, error]
 	// ReadScores yields the score versions that EraseScores would delete, as FindScores does but with their explanations.
-	ReadScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) iter.Seq2[*table.Exchange, error]
-	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
-	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)
+	ReadScores(ctx context.Context, filter table.Filter, targets scoring.Targets) iter.Seq2[scoring.Version, error]
+	// EraseScores permanently deletes the scores that a [scoring.Matcher] selects.
+	EraseScores(ctx context.Context, filter table.Filter, targets scoring.Targets) (Result, error)
 	// HoldScores pauses the attaching of scores to exchanges until release is called. New scores are queued meanwhile.
 	HoldScores(ctx context.Context) (release func(), err error)
 }

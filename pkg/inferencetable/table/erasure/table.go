@@ -7,7 +7,6 @@ package erasure
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
@@ -17,7 +16,7 @@ type Table struct {
 	// Querier reads the exchanges of all Servers.
 	Querier table.Querier
 	Servers []Server
-	// TeamBy is the metadata attribute that names an exchange's team. If it is empty, each namespace is a team.
+	// TeamBy is the metadata attribute that holds an exchange's team. If it is empty, each namespace is a team.
 	TeamBy string
 }
 
@@ -45,7 +44,7 @@ type Preview struct {
 // Preview reports what an erasure by filter would delete besides its matches, without deleting anything. Its memory
 // grows with the number of linked exchanges and of matched conversations.
 func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error) {
-	w, err := newWalker(t, Request{Filter: filter})
+	c, err := newCriteria(t, filter)
 	if err != nil {
 		return Preview{}, err
 	}
@@ -58,61 +57,87 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		preview.OtherScores = scores.ofOthers
 	}
 
-	w.isPreview = true
-	if err := w.walk(ctx); err != nil {
+	s, counted := newSelector(c), newCounter()
+	s.handler = counted
+	if err := s.selectRows(ctx); err != nil {
 		return Preview{}, err
 	}
-	preview.Linked, preview.Kept, preview.newestMatch = len(w.previewed), w.listKept(), w.newestMatch
-	preview.AnonymousInTraces, err = w.findAnonymousInTraces(ctx)
+	preview.Linked, preview.Kept, preview.newestMatch = len(counted.linked), s.kept.list(counted.linked), s.newestMatch
+	preview.AnonymousInTraces, err = findAnonymousInTraces(ctx, c, s.matchedTraces, counted.linked)
 	return preview, err
+}
+
+// Copy writes everything that an erasure by filter would delete now. It sends only reads, and fails if a file is
+// unreadable. It holds one body at a time, and a digest of each row and score.
+func (t Table) Copy(ctx context.Context, filter table.Filter, out *Copy) error {
+	c, err := newCriteria(t, filter)
+	if err != nil {
+		return err
+	}
+	s, writer := newSelector(c), newCopier(c, out)
+	s.handler, s.listsLinks = writer, false
+
+	// The rows come first, because each includes its current scores, which must not be written a second time.
+	err = writer.writeMatches(ctx)
+	if err == nil {
+		err = s.selectRows(ctx)
+	}
+	if err == nil {
+		_, err = s.selectNamedScores(ctx)
+	}
+	if err == nil {
+		err = s.selectRemainingScores(ctx)
+	}
+	if err == nil && len(*s.unreadable) > 0 {
+		return (*s.unreadable)[0]
+	}
+	return err
 }
 
 // Erase deletes the scores and linked rows of the matching exchanges, and the scores that contain the request's text
 // or were given by its user. The caller then erases the matches themselves, and must keep [Server.HoldScores] in effect
 // on all servers until then. The result counts what was deleted, even after an error.
 func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
-	w, err := newWalker(t, request)
+	c, err := newCriteria(t, request.Filter)
 	if err != nil {
 		return Result{}, err
 	}
-	return w.run(ctx)
+	request.Filter = c.filter
+	s := newSelector(c)
+	d := &deleter{servers: t.Servers, request: request, kept: s.kept}
+	s.handler = d
+
+	hasScores, err := s.selectNamedScores(ctx)
+	d.skipsScores = !hasScores
+	if err == nil {
+		err = s.selectRows(ctx)
+	}
+	if err == nil {
+		err = s.selectRemainingScores(ctx)
+	}
+	leftovers := newLeftoverCounter(s, request, nil, d.result)
+	if err == nil {
+		err = leftovers.count(ctx)
+	}
+	return leftovers.report(), err
 }
 
 // DryRun returns what [Table.Erase] would report as kept, and sends only reads.
 func (t Table) DryRun(ctx context.Context, request Request) (Result, error) {
-	w, err := newWalker(t, request)
+	c, err := newCriteria(t, request.Filter)
 	if err != nil {
 		return Result{}, err
 	}
-	w.isPreview = true
-	return w.run(ctx)
-}
+	s, counted := newSelector(c), newCounter()
+	s.handler = counted
 
-func (w *walker) run(ctx context.Context) (Result, error) {
-	err := w.eraseNamedScores(ctx)
+	_, err = s.selectNamedScores(ctx) // The search finds the unreadable files among the scores.
 	if err == nil {
-		err = w.walk(ctx)
+		err = s.selectRows(ctx)
 	}
+	leftovers := newLeftoverCounter(s, request, counted.linked, Result{})
 	if err == nil {
-		// Passing no exchanges finishes an earlier erasure's score deletions, even if the scores' exchanges are gone.
-		err = w.eraseScores(ctx, nil)
+		err = leftovers.count(ctx)
 	}
-	if err == nil {
-		err = w.countAnonymous(ctx)
-	}
-	if err == nil {
-		w.result.MissingKeys, err = w.FindMissingKeys(ctx, w.request.Filter, w.request.AllowedMissingKeys)
-	}
-	if err == nil {
-		err = w.countRedacted(ctx)
-	}
-	for _, id := range w.result.MissingKeys {
-		w.result.Remains = append(w.result.Remains, "requests with pseudonyms of the key "+id)
-	}
-	w.result.AddUnreadable(w.unreadable...)
-	w.result.Kept = append(w.listKept(), w.result.Kept...)
-	if w.isKeptFull && !w.request.AllowsLinked {
-		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
-	}
-	return w.result, err
+	return leftovers.report(), err
 }

@@ -11,29 +11,62 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
+
+// turnFinder finds the other turns of the matches' conversations, and reports them as kept. It selects none of them.
+type turnFinder struct {
+	*criteria
+	kept       *keptRows
+	unreadable *table.UnreadableFiles
+
+	// firstMatches has the time of the oldest match in each conversation.
+	firstMatches map[string]table.Timestamp
+	// histories holds the matches that a model server may have stored for later turns.
+	histories storedHistories
+}
+
+func newTurnFinder(c *criteria, kept *keptRows, unreadable *table.UnreadableFiles) *turnFinder {
+	return &turnFinder{criteria: c, kept: kept, unreadable: unreadable, firstMatches: make(map[string]table.Timestamp)}
+}
+
+// addMatches notes a batch of matches. They must arrive with the newest first.
+func (f *turnFinder) addMatches(matches []*table.Exchange) {
+	f.histories.addMatches(f.TeamBy, matches)
+	for _, x := range matches {
+		if x.ConversationID != "" {
+			f.firstMatches[x.ConversationID] = x.Time
+		}
+	}
+}
+
+// keepTurns reports the turns of all matches that were added.
+func (f *turnFinder) keepTurns(ctx context.Context) error {
+	if err := f.keepLaterTurns(ctx); err != nil {
+		return err
+	}
+	return f.keepTurnsOfConversations(ctx)
+}
 
 // keepTurnsOfConversations reports the turns that follow a match in its conversation, unless another link has. For a
 // text it also reports the earlier turns, because a person can give their name at any time.
-func (w *walker) keepTurnsOfConversations(ctx context.Context) error {
-	if len(w.firstMatches) == 0 {
+func (f *turnFinder) keepTurnsOfConversations(ctx context.Context) error {
+	if len(f.firstMatches) == 0 {
 		return nil
 	}
-	filter := w.team.With(table.ConversationIDColumn.Name, table.AnyValue)
-	isByText := w.request.Filter.HasWords()
+	filter := f.team.With(table.ConversationIDColumn.Name, table.AnyValue)
+	isByText := f.filter.HasWords()
 	if !isByText {
-		filter.Since = slices.Min(slices.Collect(maps.Values(w.firstMatches))).Time()
+		filter.Since = slices.Min(slices.Collect(maps.Values(f.firstMatches))).Time()
 	}
-	if len(w.firstMatches) <= MaxRelatedIDs {
-		filter.Where[table.ConversationIDColumn.Name] = slices.Sorted(maps.Keys(w.firstMatches))
+	if len(f.firstMatches) <= MaxRelatedIDs {
+		filter.Where[table.ConversationIDColumn.Name] = slices.Sorted(maps.Keys(f.firstMatches))
 	}
-	return w.readBatches(ctx, filter, &w.unreadable, func(turns []*table.Exchange) error {
+	return f.readBatches(ctx, filter, f.unreadable, func(turns []*table.Exchange) error {
 		kept := make(map[KeptReason][]*table.Exchange)
 		for _, x := range turns {
-			first, isMatched := w.firstMatches[x.ConversationID]
-			switch _, isKept := w.kept[hop.NewRef(x)]; {
-			case !isMatched, x.Time < first && !isByText, isKept:
+			first, isMatched := f.firstMatches[x.ConversationID]
+			switch {
+			case !isMatched, x.Time < first && !isByText, f.kept.contains(x):
 			case x.Time < first && x.SessionID == "":
 				kept[KeptPossibleEarlierTurn] = append(kept[KeptPossibleEarlierTurn], x)
 			case x.Time < first:
@@ -44,6 +77,11 @@ func (w *walker) keepTurnsOfConversations(ctx context.Context) error {
 				kept[KeptSessionTurn] = append(kept[KeptSessionTurn], x)
 			}
 		}
-		return w.keepAll(ctx, kept)
+		for _, reason := range slices.Sorted(maps.Keys(kept)) {
+			if err := f.kept.add(ctx, kept[reason], reason); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }

@@ -16,9 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/pseudonym"
 )
 
-// Matcher selects the scores that an erasure deletes. Given target exchanges, it selects all their scores, and given a
-// score's [Row], all versions of that score. Without targets, it selects the scores that the filter names: see
-// [Matcher.IsNamed]. It is safe for concurrent use.
+// Matcher selects the scores that an erasure deletes. Those are the scores of its [Targets], or without targets,
+// those that have the filter's text or user: see [Matcher.IsNamed]. It is safe for concurrent use.
 type Matcher struct {
 	filter, text, files *rowfilter.Matcher
 	targets             map[string][]*table.Exchange
@@ -27,7 +26,8 @@ type Matcher struct {
 
 // NewMatcher returns a Matcher for an erasure's filter and targets. The targets must be in the filter's namespace and
 // team. The error matches [table.ErrInvalid].
-func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (*Matcher, error) {
+func NewMatcher(filter table.Filter, targets Targets, teamBy string) (*Matcher, error) {
+	rows := targets.Rows()
 	m := &Matcher{targets: make(map[string][]*table.Exchange)}
 	filter.TeamBy = teamBy
 	var err error
@@ -37,13 +37,13 @@ func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (
 	m.text, _ = rowfilter.Compile(table.Filter{Text: filter.Text}) // It is a part of the filter.
 	m.voters, _ = CutVoters(filter)
 	m.files = m.filter
-	if len(targets) > 0 {
+	if len(rows) > 0 {
 		byTime := func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) }
-		first, last := slices.MinFunc(targets, byTime).Time, slices.MaxFunc(targets, byTime).Time
+		first, last := slices.MinFunc(rows, byTime).Time, slices.MaxFunc(rows, byTime).Time
 		period := table.Filter{Since: first.Time(), Until: (last + 1).Time()}
 		m.files, _ = rowfilter.Compile(period.Within(filter, teamBy)) // Any period is valid.
 	}
-	for _, x := range targets {
+	for _, x := range rows {
 		for _, id := range x.ScorableIDs() {
 			m.targets[id] = append(m.targets[id], x)
 		}
@@ -108,10 +108,10 @@ func (m *Matcher) Select(
 		return nil, err
 	}
 	return rowset.MatchByRead(ctx, set, rows, projection, func(row *table.Exchange) bool {
-		score, _ := ParseRow(row)
-		isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
+		version := NewVersion(row)
+		score := version.Score()
 		isSelectedByName := len(m.targets) == 0 && m.IsNamed(score)
-		return m.isTargeted(score, isOwner) || isSelectedByName
+		return m.isTargeted(score, version.BelongsTo) || isSelectedByName
 	})
 }
 
@@ -137,7 +137,7 @@ func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where m
 		return mayMatchFilter && m.IsNamed(score)
 	}
 	return m.isTargeted(score, func(x *table.Exchange) bool {
-		if IsWaitingRow(x) {
+		if isWaitingRow(x) {
 			return mayMatchFilter
 		}
 		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x, teamBy) })
@@ -150,15 +150,4 @@ func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bo
 		isOtherScore := isScore && (version.Name != score.Name || version.ID != score.ID)
 		return !isOtherScore && isOwner(x)
 	})
-}
-
-// HasSameTenant reports whether a score's row and x share their namespace and team. It compares the team attribute
-// stored in the row, because --team-by may have changed since.
-func HasSameTenant(row, x *table.Exchange) bool {
-	for name, value := range row.Metadata {
-		if x.Metadata[name] != value {
-			return false
-		}
-	}
-	return row.Namespace == x.Namespace
 }

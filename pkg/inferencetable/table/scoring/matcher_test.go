@@ -30,13 +30,13 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 	} {
 		rows = append(rows, scoring.Row(x, score, "team"))
 	}
-	byExchange, _ := scoring.NewMatcher(table.Filter{}, []*table.Exchange{erased}, "team")
+	byExchange, _ := scoring.NewMatcher(table.Filter{}, scoring.Targets{Exchanges: []*table.Exchange{erased}}, "team")
 	if got, err := byExchange.Select(t.Context(), rows, rowset.AllRows(rows)); len(got) != 1 || got[0] != 0 {
 		t.Errorf("got the rows %v and the error %v, want only the first", got, err)
 	}
 
 	filter := table.Filter{Text: "erika", Where: map[string][]string{"namespace": {"shop"}, "team": {"risk"}}}
-	byText, _ := scoring.NewMatcher(filter, nil, "team")
+	byText, _ := scoring.NewMatcher(filter, scoring.Targets{}, "team")
 	for _, test := range []struct {
 		namespaces, team string
 		want             bool

@@ -5,6 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package scoring holds the rules for the table of scores: how a [table.Score] is parsed ([Parse]) and stored ([Row]),
 // which of its versions counts ([Current]), and which scores an erasure deletes ([Matcher]).
+//
+// An erasure passes scores as a [Version], and says with [Targets] which scores it wants. No type of this package
+// changes after it is created, so there are no locks.
 package scoring
 
 import (
@@ -88,8 +91,8 @@ func ParseRow(row *table.Exchange) (table.Score, bool) {
 	return score, score.IsComplete()
 }
 
-// IsWaitingRow reports whether a row holds a score that still waits for its exchange.
-func IsWaitingRow(row *table.Exchange) bool {
+// isWaitingRow reports whether a row holds a score that still waits for its exchange.
+func isWaitingRow(row *table.Exchange) bool {
 	return row.Time == 0
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
@@ -67,7 +68,8 @@ func (t Table) Conversations(ctx context.Context, query table.ConversationQuery)
 
 // ReadScores records the rows whose scores are read, because an explanation is text.
 func (t Table) ReadScores(
-	ctx context.Context, filter table.Filter, targets []*table.Exchange,
-) iter.Seq2[*table.Exchange, error] {
-	return table.Exchanges(t.record(ctx, table.AllColumns, table.Hits(t.Erasable.ReadScores(ctx, filter, targets))))
+	ctx context.Context, filter table.Filter, targets scoring.Targets,
+) iter.Seq2[scoring.Version, error] {
+	rows := scoring.Rows(t.Erasable.ReadScores(ctx, filter, targets))
+	return scoring.Versions(table.Exchanges(t.record(ctx, table.AllColumns, table.Hits(rows))))
 }
