@@ -77,8 +77,6 @@ func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 	return membudget.Reserve(ctx, size)
 }
 
-var errNeedsRollback = errors.New("an earlier write has failed")
-
 // tenant returns the scope within which x's event IDs must be unique: its sidecar if known, or else its namespace and
 // team. The sidecar is preferred so that a redelivery is recognized even after Options.TeamBy changes.
 func (h *Head) tenant(x *table.Exchange) table.Digest {
@@ -173,24 +171,7 @@ func (h *Head) rowEntry(key table.Digest, x *table.Exchange) entry {
 	return entry{record: record{kind: recordRow, key: key, storedAt: table.NewTimestamp(h.options.Now())}, exchange: x}
 }
 
-// readPending reads the pending event with a join key. It returns nil if there is none, or if its record is corrupt.
-func (h *Head) readPending(key table.Digest) (*entry, error) {
-	event, exists := h.pending[key]
-	if !exists {
-		return nil, nil
-	}
-	return h.readOrDiscard(event.location, bodySection)
-}
-
-// readOrDiscard reads a record. It quarantines a corrupt record and returns nil, so that the record blocks nothing.
-func (h *Head) readOrDiscard(at location, lastSection int) (*entry, error) {
-	stored, err := at.read(lastSection)
-	if errors.Is(err, errCorrupt) {
-		_ = h.discardCorrupt(at) // Later snapshots report the corrupt record.
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &stored, nil
+// joinKey returns the key that pairs a request event with its response event.
+func joinKey(tenant table.Digest, x *table.Exchange) table.Digest {
+	return table.NewDigest(string(tenant[:]), x.Service, x.Component, x.CorrelationID)
 }

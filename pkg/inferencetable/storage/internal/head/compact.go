@@ -11,13 +11,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // The unexported methods in this file must be called through Head.update, which holds h.syncToken and h.mu.
@@ -28,56 +25,6 @@ const (
 	// A segment that consists mostly of pending events is closed at maxSizeFactor times Options.SegmentBytes.
 	maxSizeFactor = 4
 )
-
-// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment that holds only
-// pending events needs no flush.
-func (h *Head) CutSegment() error {
-	return h.update(func() error {
-		if err := h.cut(); err != nil {
-			return err
-		}
-		return h.compact()
-	})
-}
-
-// ClosedSegments returns the IDs of the segments that await a flush, oldest first. [Head.Snapshot] returns their rows.
-func (h *Head) ClosedSegments() []uuid.UUID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	var ids []uuid.UUID
-	for _, s := range h.closedSegments() {
-		if s.needsFlush() {
-			ids = append(ids, s.flushID())
-		}
-	}
-	return ids
-}
-
-// RemoveSegment durably removes the rows of a closed segment from the head. Call it once they are durable elsewhere.
-// It does not fail for a segment that was removed before.
-func (h *Head) RemoveSegment(id uuid.UUID) error {
-	err := h.update(func() error {
-		index := slices.IndexFunc(h.segments, func(s *segment) bool { return block.IsSameSegment(s.id, id) })
-		if index == len(h.segments)-1 {
-			return table.Invalidf("it is still open")
-		}
-		if index >= 0 {
-			if err := h.markFlushed(h.segments[index]); err != nil {
-				return err
-			}
-		}
-		return h.compact()
-	})
-	if err != nil {
-		return fmt.Errorf("remove segment %s: %w", id, err)
-	}
-	return nil
-}
-
-func (h *Head) closedSegments() []*segment {
-	return h.segments[:max(len(h.segments)-1, 0)]
-}
 
 func (h *Head) isSegmentFull() bool {
 	s := h.openSegment()
@@ -133,11 +80,6 @@ func (h *Head) createSegment() error {
 
 	h.segments = append(h.segments, s)
 	return nil
-}
-
-func (h *Head) writeFile(name string, write func(io.Writer) error) error {
-	dir := h.options.Dir
-	return fsync.WriteFile(h.options.Syncer, filepath.Join(dir, name), filepath.Join(dir, tempName), write)
 }
 
 // markFlushed durably renames a segment's file to .flushed, and forgets its rows.

@@ -135,13 +135,6 @@ type Head struct {
 	counters Counters
 }
 
-// pendingEvent is an event that waits for the other event of its exchange.
-type pendingEvent struct {
-	location
-	time       table.Timestamp
-	receivedAt table.Timestamp
-}
-
 // Open replays the log in a directory. If another process writes to it, the error matches [ErrLocked].
 func Open(options Options) (*Head, error) {
 	options.applyDefaults()
@@ -168,40 +161,6 @@ func (h *Head) Close() error {
 	}
 	h.isClosed = true
 	return errors.Join(err, h.closeFiles())
-}
-
-// endWithEmptyRecord appends an empty record. A replay truncates invalid bytes at the very end as a torn write, so
-// without it a corrupt last event would vanish unreported. A failure is harmless.
-func (h *Head) endWithEmptyRecord() {
-	if !h.options.ReadOnly && !h.openSegment().isEmpty() {
-		_ = h.write(entry{record: record{kind: recordReceipt}})
-	}
-}
-
-func (h *Head) closeFiles() (err error) {
-	releaseAll(h.segments)
-	h.segments = nil
-	h.pending = nil
-	if h.ledger != nil {
-		err = h.ledger.db.Close()
-	}
-	if h.dir != nil {
-		err = errors.Join(err, h.dir.Close())
-	}
-	return err
-}
-
-func releaseAll(segments []*segment) {
-	for _, s := range segments {
-		s.release()
-	}
-}
-
-func (h *Head) openSegment() *segment {
-	if len(h.segments) == 0 {
-		return nil
-	}
-	return h.segments[len(h.segments)-1]
 }
 
 // MayContain reports whether the log's files may contain a row or an event of a period. Unlike a [Snapshot], MayContain

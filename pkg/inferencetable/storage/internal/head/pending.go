@@ -6,9 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -16,29 +14,6 @@ import (
 
 // expiryBatchBytes bounds the memory of one batch of timed-out events, and so how long the batch blocks appends.
 const expiryBatchBytes = 4 << 20
-
-type keyedEvent struct {
-	key table.Digest
-	pendingEvent
-}
-
-// selectPending returns the pending events that satisfy a predicate, in the order of their arrival.
-func (h *Head) selectPending(predicate func(pendingEvent) bool) []keyedEvent {
-	var events []keyedEvent
-	for key, event := range h.pending {
-		if predicate(event) {
-			events = append(events, keyedEvent{key: key, pendingEvent: event})
-		}
-	}
-	slices.SortFunc(events, func(a, b keyedEvent) int {
-		return cmp.Or(cmp.Compare(a.receivedAt, b.receivedAt), a.compare(b.location))
-	})
-	return events
-}
-
-func anyEvent(pendingEvent) bool {
-	return true
-}
 
 // ExpirePending times out the pending events that arrived outside the interval (before, after]: each becomes a row. The
 // upper bound catches events that arrived while the clock was ahead. If before equals after, all events time out.

@@ -31,34 +31,6 @@ func (h *Head) unreadableError(name string) *table.UnreadableError {
 	return &table.UnreadableError{File: filepath.Join(h.options.Dir, name), Reason: errCorrupt.Error()}
 }
 
-// discardCorrupt removes a row or a pending event whose record became corrupt after the replay. It needs h.mu.
-func (h *Head) discardCorrupt(at location) *table.UnreadableError {
-	s := at.segment()
-	wasLive := s.removeRow(at.offset)
-	for key, event := range h.pending {
-		if event.location == at {
-			h.removePending(key)
-			wasLive = true
-		}
-	}
-	if wasLive && slices.Contains(h.segments, s) {
-		s.corrupt = append(s.corrupt, extent{offset: at.offset, size: at.sizes.recordBytes()})
-		if !h.options.ReadOnly {
-			h.countLost(readCorruptRecord(s, at.offset))
-		}
-		h.quarantineOrLog(s)
-		isLastRecord := s == h.openSegment() && at.offset+at.sizes.recordBytes() == s.size
-		if isLastRecord && h.failure == nil {
-			h.endWithEmptyRecord()
-		}
-	}
-	name := quarantineName(s, at.offset)
-	if _, err := h.dir.Stat(name); err != nil {
-		name = s.fileName()
-	}
-	return h.unreadableError(name)
-}
-
 // quarantineOrLog quarantines a segment's corrupt bytes. It only logs a failure, because deleteSegment tries again.
 func (h *Head) quarantineOrLog(s *segment) {
 	if h.options.ReadOnly {

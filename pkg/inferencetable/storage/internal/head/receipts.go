@@ -10,9 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -312,30 +310,4 @@ func (l *ledger) addImported(name string, receipts []*receipt, tombstones timeCh
 		}
 	}
 	return nil
-}
-
-// FlushWatermark returns the time of the oldest event that the head has not flushed, including pending events and
-// reports, or now if that is earlier. All older events that this head has received are in the bucket. isEmpty says
-// that the head holds no event.
-func (h *Head) FlushWatermark(now time.Time) (_ time.Time, isEmpty bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	oldest := h.oldestEvent()
-	return min(oldest, table.NewTimestamp(now)).Time(), oldest == math.MaxInt64
-}
-
-func (h *Head) oldestEvent() table.Timestamp {
-	oldest := table.Timestamp(math.MaxInt64)
-	for _, event := range h.pending {
-		oldest = min(oldest, event.time)
-	}
-	for _, s := range h.segments {
-		if len(s.rows) > 0 {
-			oldest = min(oldest, s.times.Min)
-		}
-		if len(s.notes) > 0 {
-			oldest = min(oldest, s.firstNoteAt)
-		}
-	}
-	return oldest
 }

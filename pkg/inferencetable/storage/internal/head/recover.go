@@ -50,20 +50,6 @@ func (h *Head) open() (err error) {
 	return h.resumeLog()
 }
 
-func (h *Head) checkVersions() error {
-	names, err := h.listSegments()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		// A running server can rename or delete a segment meanwhile.
-		if err := checkSegmentVersion(h.dir, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
 // openReadOnly replays the log, and starts over if a writer adds, renames or deletes a segment meanwhile.
 func (h *Head) openReadOnly() error {
 	const maxAttempts = 20
@@ -86,21 +72,6 @@ func (h *Head) openReadOnly() error {
 		}
 	}
 	return table.ErrConflict
-}
-
-// listSegments returns the segments in the directory, oldest first.
-func (h *Head) listSegments() ([]segmentName, error) {
-	entries, err := os.ReadDir(h.options.Dir)
-	if err != nil {
-		return nil, err
-	}
-	var names []segmentName
-	for _, entry := range entries {
-		if name, isSegment := parseSegmentName(entry.Name()); isSegment {
-			names = append(names, name)
-		}
-	}
-	return names, nil
 }
 
 // replay discards the state in memory, and rebuilds it from the given segments.
