@@ -18,45 +18,38 @@ import (
 
 var _ table.Appender = (*Head)(nil)
 
-// staged is the result of writing an event to the log, before its fsync.
-type staged struct {
-	// commit is the fsync that must succeed before the event is acknowledged. For a duplicate, it covers the original.
-	commit *commit
-	// newRow is the row that the event has created, or nil.
-	newRow *table.Exchange
-	// isOverfull is true if the open segment is full, or if too many events are pending.
-	isOverfull bool
-}
-
 // Append implements [table.Appender]. A duplicate is dropped.
 func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	key := joinKey(h.tenant(&event.Exchange), &event.Exchange)
+	tenant := h.tenant(&event.Exchange)
+	key, arrival := joinKey(tenant, &event.Exchange), newReceipt(tenant, event)
 	if err := h.reserveJoin(ctx, key); err != nil {
 		return err
 	}
-	result, err := h.stage(event)
-	if errors.Is(err, errNeedsRollback) {
-		// Head.update rolls back a failed write before it calls its argument, so an empty function is enough.
-		if err = h.update(func() error { return nil }); err == nil {
-			result, err = h.stage(event)
-		}
-	}
+	var newRow *table.Exchange
+	var isOverfull bool
+	// For a duplicate, the commit covers the original event.
+	commit, err := h.log.stage(func() (err error) {
+		newRow, err = h.store(event, key, arrival)
+		isOverfull = h.log.isSegmentFull() || h.log.pending.count() > h.options.MaxPending
+		return err
+	})
 	if err == nil {
-		err = h.await(result.commit)
+		err = h.log.await(commit)
 	}
 	if err != nil {
 		return fmt.Errorf("append to the head: %w", err)
 	}
 
-	if result.newRow != nil {
-		h.options.OnCommit(result.newRow)
+	if newRow != nil {
+		h.options.OnCommit(newRow)
 	}
-	if result.isOverfull {
+	if isOverfull {
 		// The event is already durable, so a failure is only logged. The next append enforces the limits again.
-		if err := errors.Join(h.update(h.cutIfFull), h.expireExcess()); err != nil && !errors.Is(err, ErrClosed) {
+		err := errors.Join(h.log.update(h.log.cutIfFull), h.expireExcess())
+		if err != nil && !errors.Is(err, ErrClosed) {
 			h.options.Logger.Error("failed to keep the head within its limits", zap.Error(err))
 		}
 	}
@@ -64,13 +57,13 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 }
 
 // reserveJoin reserves memory for the pending event that a new event will be joined with. Even a tiny response loads its
-// whole request from the disk, and the request stays in memory until the fsync.
+// whole request from the disk, and the request is kept in memory until the fsync.
 func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 	const smallRecordBytes = 128 << 10 // Small exchanges never wait.
 
-	h.mu.Lock()
-	size := h.pending[key].location.sizes.recordBytes()
-	h.mu.Unlock()
+	var waiting pendingEvent
+	h.log.view(func() { waiting, _ = h.log.pending.get(key) })
+	size := waiting.sizes.recordBytes()
 	if size <= smallRecordBytes {
 		return nil
 	}
@@ -86,42 +79,25 @@ func (h *Head) tenant(x *table.Exchange) table.Digest {
 	return table.NewDigest("agent", x.Namespace, x.AgentInstance)
 }
 
-// stage deduplicates an event and writes it to the log, without waiting for an fsync.
-func (h *Head) stage(event *table.Event) (result staged, err error) {
-	tenant := h.tenant(&event.Exchange)
-	arrival := newReceipt(tenant, event)
-	key := joinKey(tenant, &event.Exchange)
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch {
-	case h.options.ReadOnly:
-		return staged{}, ErrReadOnly
-	case h.isClosed:
-		return staged{}, ErrClosed
-	case h.failure != nil:
-		return staged{}, errNeedsRollback
-	}
-
-	if arrival.status, err = h.ledger.classify(arrival, h.ledger.sequences.page); err != nil {
-		return staged{}, err
+// store writes an event to the log, unless it is a duplicate. It returns the new row, if any. Call it within wal.stage.
+func (h *Head) store(event *table.Event, key table.Digest, arrival *receipt) (_ *table.Exchange, err error) {
+	if arrival.status, err = h.log.ledger.classify(arrival, h.log.ledger.sequences.page); err != nil {
+		return nil, err
 	}
 	switch {
 	case arrival.status == statusDuplicate:
 		h.counters.Duplicates++
+		return nil, nil
 	case event.Kind == table.KindReport:
-		err = h.write(entry{record: record{kind: recordReceipt, receipt: arrival}})
+		return nil, h.log.write(entry{record: record{kind: recordReceipt, receipt: arrival}})
 	default:
-		result.newRow, err = h.joinOrWait(event, key, arrival)
+		return h.joinOrWait(event, key, arrival)
 	}
-	result.commit = h.lastCommit
-	result.isOverfull = h.isSegmentFull() || len(h.pending) > h.options.MaxPending
-	return result, err
 }
 
 // joinOrWait joins a new event with its pending partner, or stores it as pending. It returns the new row, if any.
 func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt) (*table.Exchange, error) {
-	other, err := h.readPending(key)
+	other, err := h.log.readPending(key)
 	if err != nil {
 		return nil, err
 	}
@@ -138,17 +114,17 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	if event.IsUnpaired && other == nil {
 		row := h.rowEntry(key, &event.Exchange)
 		row.receipt = arrival
-		return row.exchange, h.write(row)
+		return row.exchange, h.log.write(row)
 	}
 
 	waiting := pendingEntry(key, &event.Exchange, arrival.receivedAt)
 	waiting.receipt = arrival
 	if other == nil {
-		return nil, h.write(waiting)
+		return nil, h.log.write(waiting)
 	}
 	if !canJoin {
 		// A client of KServe's logger gave two exchanges the same ID. The earlier event becomes a row of its own.
-		return other.exchange, h.write(h.rowEntry(key, other.exchange).carrying(other), waiting)
+		return other.exchange, h.log.write(h.rowEntry(key, other.exchange).carrying(other), waiting)
 	}
 	request, response := other.exchange, &event.Exchange
 	if isRequest {
@@ -159,7 +135,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 		return nil, h.drop(arrival, entry{record: record{kind: recordErasure, key: key, carried: row.carried}})
 	}
 	row.receipt = arrival
-	return row.exchange, h.write(row)
+	return row.exchange, h.log.write(row)
 }
 
 func pendingEntry(key table.Digest, x *table.Exchange, receivedAt table.Timestamp) entry {

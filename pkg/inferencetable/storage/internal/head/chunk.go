@@ -44,8 +44,8 @@ func (c *chunk) isFull() bool {
 	return c.size >= chunkBytes
 }
 
-// chunkData is the cached copy of a group of records (a chunk), without their texts and bodies. It lacks the records
-// that were added to the chunk after the copy was loaded.
+// chunkData is the cached copy of a group of records (a chunk), without their texts and bodies. It does not include
+// the records that were added to the chunk after the copy was loaded.
 type chunkData struct {
 	size    int
 	records []cachedRecord
@@ -121,9 +121,9 @@ func readChunk(cache *membudget.Cache, at location) (*chunkData, error) {
 }
 
 // evictChunks removes the short columns of a segment from the cache.
-func (h *Head) evictChunks(s *segment) {
+func (s *segment) evictChunks(cache *membudget.Cache) {
 	for _, c := range s.chunks {
-		h.options.Cache.Remove(c)
+		cache.Remove(c)
 	}
 }
 

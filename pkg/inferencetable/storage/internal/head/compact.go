@@ -8,118 +8,100 @@ package head
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 )
 
-// The unexported methods in this file must be called through Head.update, which holds h.syncToken and h.mu.
+// The methods in this file must be called through wal.update, which holds w.syncToken and w.mu.
 
-const (
-	// tempName is the temporary file that writeFile renames into place.
-	tempName = "temp"
-	// A segment that consists mostly of pending events is closed at maxSizeFactor times Options.SegmentBytes.
-	maxSizeFactor = 4
-)
+// A segment that consists mostly of pending events is closed at maxSizeFactor times Options.SegmentBytes.
+const maxSizeFactor = 4
 
-func (h *Head) isSegmentFull() bool {
-	s := h.openSegment()
-	limit := h.options.SegmentBytes
-	return s.rowBytes >= limit || s.size/maxSizeFactor >= limit || h.ledger.isOverlayFull()
+func (w *wal) isSegmentFull() bool {
+	s := w.openSegment()
+	limit := w.options.SegmentBytes
+	return s.rowBytes >= limit || s.size/maxSizeFactor >= limit || w.ledger.isOverlayFull()
 }
 
-func (h *Head) cutIfFull() error {
-	if !h.isSegmentFull() {
+func (w *wal) cutIfFull() error {
+	if !w.isSegmentFull() {
 		return nil
 	}
-	if err := h.cut(); err != nil {
+	if err := w.cut(); err != nil {
 		return err
 	}
-	return h.deleteUnused()
+	return w.deleteUnused()
 }
 
 // cut closes the open segment unless it is empty, and brings the checkpoint up to date.
-func (h *Head) cut() error {
-	if s := h.openSegment(); !s.isEmpty() {
-		if err := h.createSegment(); err != nil {
+func (w *wal) cut() error {
+	if s := w.openSegment(); !s.isEmpty() {
+		if err := w.createSegment(); err != nil {
 			return err
 		}
 		if s.needsFlush() {
-			h.options.OnCut()
+			w.options.OnCut()
 		}
 	}
 	// Save which events have arrived, up to the last closed segment. The open segment is empty, so none is left out.
-	return h.ledger.save(h.openSegment().number - 1)
+	return w.ledger.save(w.openSegment().number - 1)
 }
 
-func (h *Head) createSegment() error {
+func (w *wal) createSegment() error {
 	id := uuid.NewV7()
-	if previous := h.openSegment(); previous != nil {
+	if previous := w.openSegment(); previous != nil {
 		id = block.WithOrigin(id, previous.id)
 	}
-	h.lastNumber++
-	name := segmentName{number: h.lastNumber, id: id, extension: logExtension}
-
-	var s *segment
-	err := h.writeFile(name.fileName(), func(w io.Writer) error {
-		_, err := w.Write(name.header())
-		return err
-	})
-	if err == nil {
-		s, err = openSegment(h.dir, name, os.O_RDWR)
-	}
+	w.lastNumber++
+	s, err := w.dir.createSegment(segmentName{number: w.lastNumber, id: id, extension: logExtension})
 	if err != nil {
-		// Ignore a failed removal: after a restart, the leftover file becomes the open segment, which loses nothing.
-		_ = h.dir.Remove(name.fileName())
-		return fmt.Errorf("create segment: %w", err)
+		return err
 	}
-
-	h.segments = append(h.segments, s)
+	w.segments = append(w.segments, s)
 	return nil
 }
 
 // markFlushed durably renames a segment's file to .flushed, and forgets its rows.
-func (h *Head) markFlushed(s *segment) error {
+func (w *wal) markFlushed(s *segment) error {
 	if s.extension != flushedExtension {
 		renamed := s.segmentName
 		renamed.extension = flushedExtension
-		if err := h.dir.Rename(s.fileName(), renamed.fileName()); err != nil {
+		if err := w.dir.root.Rename(s.fileName(), renamed.fileName()); err != nil {
 			return err
 		}
 		s.extension = flushedExtension // Snapshots read the ID without a lock, so it must not be written.
 	}
-	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
+	if err := w.dir.sync(); err != nil {
 		return err
 	}
 	s.isFlushed = true
 	s.rows, s.notes = nil, nil
-	h.evictChunks(s)
+	s.evictChunks(w.options.Cache)
 	return nil
 }
 
 // compact deletes flushed segments. Where it is worthwhile, it first copies their pending events to the open segment.
-func (h *Head) compact() error {
-	// Delete unused segments before copying pending events, because a full disk lacks space for the copies.
-	if err := h.deleteUnused(); err != nil {
+func (w *wal) compact() error {
+	// Delete unused segments before copying pending events, because a full disk has no space for the copies.
+	if err := w.deleteUnused(); err != nil {
 		return err
 	}
 
-	for _, s := range sparsePrefix(h.closedSegments()) {
-		if s.number > h.ledger.lastSegment {
-			// An earlier checkpoint failed, and lacks this segment's events. Save it again before deleting the segment.
-			if err := h.cut(); err != nil {
+	for _, s := range sparsePrefix(w.closedSegments()) {
+		if s.number > w.ledger.lastSegment {
+			// An earlier checkpoint failed, so this segment's events are not saved. Save them before deleting the segment.
+			if err := w.cut(); err != nil {
 				return err
 			}
 		}
-		if err := h.copyPending(s); err != nil {
+		if err := w.copyPending(s); err != nil {
 			return fmt.Errorf("copy pending events: %w", err)
 		}
-		// Delete each segment at once, to make room for the pending events of the next one.
-		if err := h.deleteUnused(); err != nil {
+		// Delete each segment at once, to free space for the pending events of the next one.
+		if err := w.deleteUnused(); err != nil {
 			return err
 		}
 	}
@@ -146,50 +128,50 @@ func sparsePrefix(closed []*segment) []*segment {
 }
 
 // copyPending durably moves the pending events of a segment to the open one.
-func (h *Head) copyPending(s *segment) error {
-	for _, event := range h.selectPending(func(event pendingEvent) bool { return event.segment() == s }) {
-		stored, err := h.readPending(event.key)
+func (w *wal) copyPending(s *segment) error {
+	for _, event := range w.pending.inArrivalOrder(func(event pendingEvent) bool { return event.segment() == s }) {
+		stored, err := w.readPending(event.key)
 		if err == nil && stored != nil {
-			err = h.write(pendingEntry(event.key, stored.exchange, event.receivedAt).carrying(stored))
+			err = w.write(pendingEntry(event.key, stored.exchange, event.receivedAt).carrying(stored))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return h.commitWrites()
+	return w.commitWrites()
 }
 
 // deleteUnused deletes the closed segments that a replay does not need.
-func (h *Head) deleteUnused() error {
-	for _, s := range slices.Clone(h.closedSegments()) {
-		isUsed := s.needsFlush() || s.pendingBytes > 0 || s.number > h.ledger.lastSegment
+func (w *wal) deleteUnused() error {
+	for _, s := range slices.Clone(w.closedSegments()) {
+		isUsed := s.needsFlush() || s.pendingBytes > 0 || s.number > w.ledger.lastSegment
 		// A segment with rows or erasures must outlive all older segments. Otherwise a replay would bring back the older
 		// pending events that those records have replaced.
-		supersedesEarlier := s != h.segments[0] && (s.rowBytes > 0 || s.hasErasure)
+		supersedesEarlier := s != w.segments[0] && (s.rowBytes > 0 || s.hasErasure)
 		if isUsed || supersedesEarlier {
 			continue
 		}
-		if err := h.deleteSegment(s); err != nil {
+		if err := w.deleteSegment(s); err != nil {
 			return fmt.Errorf("delete segment: %w", err)
 		}
 	}
 	return nil
 }
 
-func (h *Head) deleteSegment(s *segment) error {
-	if err := h.quarantine(s); err != nil {
+func (w *wal) deleteSegment(s *segment) error {
+	if err := w.quarantine.add(s); err != nil {
 		return err
 	}
-	if err := h.dir.Remove(s.fileName()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := w.dir.root.Remove(s.fileName()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	s.isDeleted = true
 	// Sync each deletion of a segment by itself, so that the deletions cannot reach the disk out of order.
-	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
+	if err := w.dir.sync(); err != nil {
 		return err
 	}
-	h.segments = slices.DeleteFunc(h.segments, func(other *segment) bool { return other == s })
-	h.evictChunks(s)
+	w.segments = slices.DeleteFunc(w.segments, func(other *segment) bool { return other == s })
+	s.evictChunks(w.options.Cache)
 	s.release()
 	return nil
 }

@@ -37,11 +37,11 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	}
 	var snapshot *sequenceSnapshot
 	var lost map[table.Digest]lostRow
-	err := h.update(func() (err error) {
-		if lost, err = h.ledger.lostRows(); err != nil {
+	err := h.log.update(func() (err error) {
+		if lost, err = h.log.ledger.lostRows(); err != nil {
 			return err
 		}
-		snapshot, err = h.ledger.sequences.snapshot()
+		snapshot, err = h.log.ledger.sequences.snapshot()
 		return err
 	})
 	if err != nil {
@@ -66,16 +66,17 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 
 // estimateCountBytes estimates the memory of Head.Completeness, assuming a summary for each day of each sender.
 func (h *Head) estimateCountBytes() int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.ledger == nil || h.isClosed {
-		return 0
-	}
-	size := h.ledger.sequences.overlayBytes
-	// Ignore a read error here: Head.Completeness reads the checkpoint again, and reports it.
-	_ = h.ledger.db.View(func(tx *bolt.Tx) error {
-		size += tx.Bucket(sendersBucket).Stats().LeafInuse
-		return nil
+	var size int
+	// Ignore an error here: Head.Completeness reads the checkpoint again, and reports it.
+	_ = h.log.viewLedger(func(l *ledger) error {
+		if l == nil {
+			return ErrReadOnly
+		}
+		size = l.sequences.overlayBytes
+		return l.db.View(func(tx *bolt.Tx) error {
+			size += tx.Bucket(sendersBucket).Stats().LeafInuse
+			return nil
+		})
 	})
 	return min(2*int64(size), h.options.MaxCompletenessBytes)
 }

@@ -17,10 +17,35 @@ SPDX-License-Identifier: Apache-2.0
 // The segments form one append-only log. The first event of an exchange is written as a pending event. When the second
 // event arrives, the whole row is written, and supersedes the pending event. An unpaired event is written as a row at
 // once. Memory holds only the locations of records, and is rebuilt by replaying the log. Both writing and replaying
-// update the memory through Head.apply.
+// update the memory through index.apply.
 //
 // The ledger (ledger.go) remembers which events have arrived, after their segments are gone. The ledger holds no
 // payloads. Each event's record includes the event's receipt, so one fsync makes both the event and its receipt durable.
+//
+// # Types
+//
+// Each type owns its state, and none refers to a type above it in this list:
+//
+//	Head            decides what to write: deduplication, joins, timeouts, erasures and imports. It owns the counters
+//	Snapshot        an unchanging view for queries and flushes. It holds references to the segments
+//	wal             writes records, syncs or rolls them back, and cuts and deletes segments. It owns the locks
+//	index           what a replay of the log rebuilds: the list of segments, the pending events and the ledger
+//	quarantine      the copies of corrupt bytes
+//	pendingEvents   the location of each pending event, and the size of those events in each segment
+//	ledger          which events have arrived, the event tombstones and the lost rows, in checkpoint.db
+//	directory       creates, lists and opens the files
+//	segment         one file of the log, and the locations of its rows
+//
+// # Locks
+//
+// Locks are taken in this order:
+//
+//	Head.excessMu   lets only one append at a time enforce Options.MaxPending
+//	wal.syncToken   is held during an fsync, and by every operation that needs all earlier writes to be durable
+//	wal.mu          protects the wal, its index and quarantine, the ledger, the segments and the head's counters
+//	chunk.mu        lets snapshots read a group of records while appends add to it
+//
+// Only the methods of wal take wal.syncToken and wal.mu.
 //
 // # Life of a segment
 //

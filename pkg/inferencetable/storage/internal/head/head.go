@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -59,7 +58,7 @@ type Options struct {
 	// DuplicateWindow is how long, at least, the ID of an event without a sequence number is remembered. The ID is
 	// forgotten within twice that time. The value must be the same each time that a directory is opened.
 	DuplicateWindow time.Duration
-	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Unnumbered events of
+	// TeamBy is the metadata attribute that holds the team of an event. See table.Exchange.Team. Unnumbered events of
 	// different teams or namespaces are never joined, and are never duplicates of each other.
 	TeamBy string
 	// FinalizeRow may modify a row before it is written: after a join or a join timeout.
@@ -106,72 +105,40 @@ func (o *Options) applyDefaults() {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 }
 
-// Head is the write-ahead log of the inference table. It is safe for concurrent use, and starts no goroutines.
+// Head decides what becomes of each event until its row is flushed. It is safe for concurrent use, and starts no
+// goroutines.
 type Head struct {
-	options Options
-	dir     *os.Root
+	options *Options
+	log     *wal
 
-	// syncToken is a lock that is held during an fsync, and taken before mu. It is a channel, so that an append can stop
-	// waiting once another append's fsync has covered its record.
-	syncToken chan struct{}
 	// excessMu is held by the one append that enforces Options.MaxPending. Other appends skip that work.
 	excessMu sync.Mutex
-
-	// mu guards the remaining fields and the segments. An append releases it during its fsync, so that others go on.
-	mu sync.Mutex
-	// segments is the log, oldest first. It is never empty, unless the head is read-only.
-	segments   []*segment
-	lastNumber uint64
-	pending    map[table.Digest]pendingEvent
-	// ledger records which events have arrived, to find duplicates and gaps. It is nil if the head is read-only.
-	ledger *ledger
-	// lastCommit is the fsync that makes the most recent write durable, or nil.
-	lastCommit *commit
-	// failure is set while memory may disagree with the log, until a rollback succeeds.
-	failure  error
-	isClosed bool
-	// buffer is reused to encode records.
-	buffer   []byte
+	// counters is protected by log.mu. The field Quarantined is not used here, because the quarantine has that count.
 	counters Counters
 }
 
 // Open replays the log in a directory. If another process writes to it, the error matches [ErrLocked].
 func Open(options Options) (*Head, error) {
 	options.applyDefaults()
-
-	h := &Head{options: options, syncToken: make(chan struct{}, 1)}
-	if err := h.open(); err != nil {
-		return nil, fmt.Errorf("open %s: %w", options.Dir, errors.Join(err, h.closeFiles()))
+	log, err := openWAL(&options)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", options.Dir, err)
 	}
-	return h, nil
+	return &Head{options: &options, log: log}, nil
 }
 
-// Close closes the files. Unflushed rows and pending events stay in the directory, and snapshots stay valid. Further
-// calls do nothing.
+// Close closes the files. Unflushed rows and pending events are kept in the directory, and snapshots remain valid.
+// Further calls do nothing.
 func (h *Head) Close() error {
-	h.lock()
-	defer h.unlock()
-	if h.isClosed {
-		return nil
-	}
-
-	err := h.makeDurable()
-	if err == nil {
-		h.endWithEmptyRecord()
-	}
-	h.isClosed = true
-	return errors.Join(err, h.closeFiles())
+	return h.log.close()
 }
 
 // MayContain reports whether the log's files may contain a row or an event of a period. Unlike a [Snapshot], MayContain
-// also covers the rows of a flushed segment, whose file stays as long as its pending events need it. It does no I/O.
-func (h *Head) MayContain(period table.TimeRange) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	return slices.ContainsFunc(h.segments, func(s *segment) bool {
-		return s.eventTimes != nil && s.eventTimes.Overlaps(period)
-	})
+// also covers the rows of a flushed segment, whose file is kept as long as its pending events need it. It does no I/O.
+func (h *Head) MayContain(period table.TimeRange) (mayContain bool) {
+	overlaps := func(s *segment) bool { return s.eventTimes != nil && s.eventTimes.Overlaps(period) }
+	h.log.view(func() { mayContain = slices.ContainsFunc(h.log.segments, overlaps) })
+	return mayContain
 }
 
 // Stats describes the content of the head.
@@ -198,23 +165,11 @@ type Counters struct {
 }
 
 // Stats returns the current statistics. It does no I/O.
-func (h *Head) Stats() Stats {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	stats := Stats{PendingEvents: len(h.pending), Counters: h.counters}
-	if h.ledger != nil {
-		stats.DiskBytes = h.ledger.fileBytes
-	}
-	for _, s := range h.segments {
-		stats.DiskBytes += s.size
-		if len(s.rows) == 0 {
-			continue
-		}
-		if stats.UnflushedRows == 0 {
-			stats.OldestUnflushed = s.firstRowAt.Time()
-		}
-		stats.UnflushedRows += len(s.rows)
-	}
+func (h *Head) Stats() (stats Stats) {
+	h.log.view(func() {
+		stats = h.log.stats()
+		stats.Counters = h.counters
+		stats.Quarantined = h.log.quarantine.count
+	})
 	return stats
 }

@@ -16,12 +16,12 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// senderHistory summarizes the events of one agent process, or the unnumbered events of one service.
+// senderHistory summarizes the events of one sidecar process, or the unnumbered events of one service.
 type senderHistory struct {
 	Namespace    string `json:"namespace"`
 	Service      string `json:"service"`
 	IsUnnumbered bool   `json:"unnumbered,omitempty"`
-	// LastReport is the time of the latest report. IsFinal says that this report announced the end of the agent's
+	// LastReport is the time of the latest report. IsFinal says that this report announced the end of the sidecar's
 	// events. More events follow only if logging is switched on again.
 	LastReport table.Timestamp `json:"last_report,omitempty"`
 	IsFinal    bool            `json:"final,omitempty"`
@@ -41,13 +41,13 @@ type senderDay struct {
 	LastArrival table.Timestamp `json:"last_arrival"`
 	// LastExchange is the time of the latest request or response, or 0 if there were only reports.
 	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
-	// FirstUnsplit is when the agent first reported a WebSocket or gRPC stream that it could not log by message, or 0.
+	// FirstUnsplit is when the sidecar first reported a WebSocket or gRPC stream that it could not log by message, or 0.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 	// Shed counts the events that the sidecar dropped under overload, and made up for by raising the sampling weights of
 	// the events that it sent on this day.
 	Shed uint64 `json:"shed,omitempty"`
-	// RequestsWhileOff counts the requests that the agent has served while logging was off, as of this day's reports. The
-	// count includes the agent's earlier days, so a lost, repeated or reordered report changes no total.
+	// RequestsWhileOff counts the requests that the sidecar has served while logging was off, as of this day's reports. The
+	// count includes the sidecar's earlier days, so a lost, repeated or reordered report changes no total.
 	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
 	// MissingRequests is that of the day's latest report, whose sequence number is ReportSequence.
 	MissingRequests [2]uint64 `json:"missing_requests,omitzero"`

@@ -23,7 +23,7 @@ const (
 )
 
 // ledger records which events have arrived. Each of its three indexes is stored in the checkpoint, a bbolt file, with
-// an overlay in memory for the changes since. A replay of the log rebuilds the overlays. Head.mu guards the ledger.
+// an overlay in memory for the changes since. A replay of the log rebuilds the overlays. wal.mu protects it.
 type ledger struct {
 	*checkpoint
 	// window is how long, at least, the ID of an event without a sequence number is remembered.
@@ -125,9 +125,9 @@ func (l *ledger) storeOverlays(tx *bolt.Tx) error {
 // and the event tombstones that are older than rowfilter.TombstoneLifetime.
 // Call it regularly, with a time that is not in the future.
 func (h *Head) ExpireDuplicates(now time.Time) error {
-	return h.update(func() error {
-		l := h.ledger
-		// IDs expire in whole periods. With a duplicate window of an hour, the IDs from 11:00 on stay at 12:30.
+	return h.log.update(func() error {
+		l := h.log.ledger
+		// IDs expire in whole periods. With a duplicate window of an hour, the IDs from 11:00 on are kept at 12:30.
 		end := l.recentKey(now.Add(-l.window), table.Digest{})
 		windowStart := time.Unix(int64(decodeUint(end))*int64(l.window/time.Second), 0)
 		return errors.Join(
@@ -138,14 +138,12 @@ func (h *Head) ExpireDuplicates(now time.Time) error {
 }
 
 // HasReceived reports whether [Head.Append] would drop an event as a duplicate.
-func (h *Head) HasReceived(event *table.Event) (bool, error) {
+func (h *Head) HasReceived(event *table.Event) (isDuplicate bool, err error) {
 	arrival := newReceipt(h.tenant(&event.Exchange), event)
-
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.isClosed {
-		return false, ErrClosed
-	}
-	status, err := h.ledger.classify(arrival, h.ledger.sequences.page)
-	return status == statusDuplicate, err
+	err = h.log.viewLedger(func(l *ledger) error {
+		status, err := l.classify(arrival, l.sequences.page)
+		isDuplicate = status == statusDuplicate
+		return err
+	})
+	return isDuplicate, err
 }

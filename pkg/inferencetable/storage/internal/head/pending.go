@@ -19,8 +19,8 @@ const expiryBatchBytes = 4 << 20
 // upper bound catches events that arrived while the clock was ahead. If before equals after, all events time out.
 func (h *Head) ExpirePending(before, after time.Time) error {
 	var due []keyedEvent
-	err := h.update(func() error {
-		due = h.selectPending(func(event pendingEvent) bool {
+	err := h.log.update(func() error {
+		due = h.log.pending.inArrivalOrder(func(event pendingEvent) bool {
 			receivedAt := event.receivedAt.Time()
 			return !receivedAt.After(before) || receivedAt.After(after)
 		})
@@ -30,7 +30,7 @@ func (h *Head) ExpirePending(before, after time.Time) error {
 		_, err = h.expire(due)
 	}
 	if err == nil {
-		err = h.update(h.deleteUnused)
+		err = h.log.update(h.log.deleteUnused)
 	}
 	if err != nil {
 		return fmt.Errorf("expire pending events: %w", err)
@@ -47,16 +47,14 @@ func (h *Head) expireExcess() error {
 	defer h.excessMu.Unlock()
 
 	var due []keyedEvent
-	h.mu.Lock()
-	if limit := h.options.MaxPending; len(h.pending) > limit {
-		due = h.selectPending(anyEvent)[:len(h.pending)-limit+limit/16]
-	}
-	h.mu.Unlock()
+	h.log.view(func() {
+		if count, limit := h.log.pending.count(), h.options.MaxPending; count > limit {
+			due = h.log.pending.inArrivalOrder(anyEvent)[:count-limit+limit/16]
+		}
+	})
 
 	expired, err := h.expire(due)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.counters.EarlyExpiries += uint64(expired)
+	h.log.view(func() { h.counters.EarlyExpiries += uint64(expired) })
 	return err
 }
 
@@ -64,11 +62,11 @@ func (h *Head) expireExcess() error {
 func (h *Head) expire(due []keyedEvent) (expired int, err error) {
 	for len(due) > 0 && err == nil {
 		var committed []entry
-		err = h.update(func() (err error) {
+		err = h.log.update(func() (err error) {
 			if committed, due, err = h.expireBatch(due); err != nil {
 				return err
 			}
-			return h.cutIfFull()
+			return h.log.cutIfFull()
 		})
 		for _, row := range committed {
 			h.options.OnCommit(row.exchange)
@@ -83,10 +81,10 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 	limit := min(expiryBatchBytes, h.options.SegmentBytes)
 	for size := int64(0); len(due) > 0 && size < limit; due = due[1:] {
 		event := due[0]
-		if h.pending[event.key].receivedAt != event.receivedAt {
+		if current, _ := h.log.pending.get(event.key); current.receivedAt != event.receivedAt {
 			continue // The event was joined meanwhile, and a newer event may have reused its key.
 		}
-		stored, err := h.readPending(event.key)
+		stored, err := h.log.readPending(event.key)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -96,7 +94,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 		}
 	}
 
-	if err := h.writeDurably(rows...); err != nil {
+	if err := h.log.writeDurably(rows...); err != nil {
 		return nil, nil, err
 	}
 	return rows, due, nil
@@ -109,13 +107,13 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // rows or the erased events, except in quarantine. Call it before the flush: otherwise a matching event can be joined
 // between the two, and escape the erasure.
 func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err error) {
-	err = h.update(func() error {
-		// Write an erasure record even if no event matches, so that Head.compact deletes the segment once it is flushed.
+	err = h.log.update(func() error {
+		// Write an erasure record even if no event matches, so that wal.compact deletes the segment once it is flushed.
 		erasures := []entry{{record: record{kind: recordErasure}}}
 		// The event tombstones are written first, so that a torn write cannot erase an event without its tombstone.
 		var orphans []entry
-		for _, event := range h.selectPending(anyEvent) {
-			stored, err := h.readPending(event.key)
+		for _, event := range h.log.pending.inArrivalOrder(anyEvent) {
+			stored, err := h.log.readPending(event.key)
 			if err != nil {
 				return err
 			}
@@ -124,14 +122,14 @@ func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err
 				orphans = append(orphans, tombstoneEntry(event.key, stored.exchange))
 			}
 		}
-		if err := h.writeDurably(append(orphans, erasures...)...); err != nil {
+		if err := h.log.writeDurably(append(orphans, erasures...)...); err != nil {
 			return err
 		}
 		erased = len(erasures) - 1
-		if err := h.cut(); err != nil {
+		if err := h.log.cut(); err != nil {
 			return err
 		}
-		return h.compact()
+		return h.log.compact()
 	})
 	if err != nil {
 		return erased, fmt.Errorf("erase pending events: %w", err)

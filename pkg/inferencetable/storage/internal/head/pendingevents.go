@@ -7,6 +7,8 @@ package head
 
 import (
 	"cmp"
+	"iter"
+	"maps"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -24,17 +26,48 @@ type keyedEvent struct {
 	pendingEvent
 }
 
-func (h *Head) removePending(key table.Digest) {
-	if event, exists := h.pending[key]; exists {
+// pendingEvents locates the pending events by their join keys. It keeps the field pendingBytes of each segment equal to
+// the size of the segment's pending events, which decides when the segment can be deleted.
+type pendingEvents struct {
+	byKey map[table.Digest]pendingEvent
+}
+
+func newPendingEvents() pendingEvents {
+	return pendingEvents{byKey: make(map[table.Digest]pendingEvent)}
+}
+
+func (p *pendingEvents) count() int {
+	return len(p.byKey)
+}
+
+func (p *pendingEvents) get(key table.Digest) (event pendingEvent, exists bool) {
+	event, exists = p.byKey[key]
+	return event, exists
+}
+
+// all yields the events in no particular order.
+func (p *pendingEvents) all() iter.Seq2[table.Digest, pendingEvent] {
+	return maps.All(p.byKey)
+}
+
+// put adds an event, which replaces any event with the same key.
+func (p *pendingEvents) put(key table.Digest, event pendingEvent) {
+	p.remove(key)
+	p.byKey[key] = event
+	event.segment().pendingBytes += event.sizes.recordBytes()
+}
+
+func (p *pendingEvents) remove(key table.Digest) {
+	if event, exists := p.byKey[key]; exists {
 		event.segment().pendingBytes -= event.sizes.recordBytes()
-		delete(h.pending, key)
+		delete(p.byKey, key)
 	}
 }
 
-// selectPending returns the pending events that satisfy a predicate, in the order of their arrival.
-func (h *Head) selectPending(predicate func(pendingEvent) bool) []keyedEvent {
+// inArrivalOrder returns the pending events that satisfy a predicate, in the order of their arrival.
+func (p *pendingEvents) inArrivalOrder(predicate func(pendingEvent) bool) []keyedEvent {
 	var events []keyedEvent
-	for key, event := range h.pending {
+	for key, event := range p.byKey {
 		if predicate(event) {
 			events = append(events, keyedEvent{key: key, pendingEvent: event})
 		}

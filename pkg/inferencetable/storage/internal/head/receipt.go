@@ -26,7 +26,7 @@ const (
 	kindResponse eventKind = 0
 	kindRequest  eventKind = 1
 	kindReport   eventKind = 2
-	// kindFinalReport announces that the agent sends no more events.
+	// kindFinalReport announces that the sidecar sends no more events.
 	kindFinalReport eventKind = 3
 )
 
@@ -56,7 +56,7 @@ type receipt struct {
 	status arrivalStatus
 	// eventID is a hash of the event's ID and tenant, so that tenants cannot suppress each other's events.
 	eventID table.Digest
-	// sender identifies an agent process, or all senders of a service that do not number their events.
+	// sender identifies a sidecar process, or all senders of a service that do not number their events.
 	sender     table.Digest
 	namespace  string
 	service    string
@@ -68,7 +68,7 @@ type receipt struct {
 	isUnsplit bool
 	// bodyLoss is why the event lost its body, or empty.
 	bodyLoss completeness.LossReason
-	// shedEvents counts the events that the agent dropped under overload, and requestsWhileOff its unlogged requests.
+	// shedEvents counts the events that the sidecar dropped under overload, and requestsWhileOff its unlogged requests.
 	shedEvents       uint64
 	requestsWhileOff uint64
 	// missingRequests is [table.Event.MissingRequests].
@@ -123,7 +123,7 @@ func (r *receipt) ownsSequence() bool {
 	return r.sequence != 0 && r.status != statusConflict
 }
 
-// numberedBy returns a time by which the agent had numbered the event. A request carries the time of its first byte,
+// numberedBy returns a time by which the sidecar had numbered the event. A request carries the time of its first byte,
 // but is numbered only after its body was read.
 func (r *receipt) numberedBy() time.Time {
 	if r.kind == kindRequest {

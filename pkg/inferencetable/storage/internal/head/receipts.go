@@ -103,8 +103,8 @@ func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
 	if err != nil {
 		return 0, table.Invalidf("invalid receipts: %v", err)
 	}
-	err = h.update(func() error {
-		unknown, err := h.ledger.selectUnknown(receipts)
+	err = h.log.update(func() error {
+		unknown, err := h.log.ledger.selectUnknown(receipts)
 		if err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
 				return err
 			}
 		}
-		return h.ledger.addImported(name, unknown, tombstones)
+		return h.log.ledger.addImported(name, unknown, tombstones)
 	})
 	return dropped, err
 }
@@ -121,7 +121,7 @@ func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
 // mayHaveForgotten reports whether the head may hold one of these events without recognizing it as a duplicate. That
 // happens to events without sequence numbers, whose IDs expire after the duplicate window.
 func (h *Head) mayHaveForgotten(receipts []*receipt) bool {
-	oldest := h.oldestEvent()
+	oldest := h.log.oldestEvent()
 	knownSince := table.NewTimestamp(h.options.Now().Add(-h.options.DuplicateWindow))
 	return slices.ContainsFunc(receipts, func(r *receipt) bool {
 		return r.sequence == 0 && r.sentAt >= oldest && r.receivedAt < knownSince
@@ -130,23 +130,22 @@ func (h *Head) mayHaveForgotten(receipts []*receipt) bool {
 
 // MarkImported marks a journal object as imported without reading it. Use it for this head's own flushes.
 func (h *Head) MarkImported(name string) error {
-	return h.update(func() error { return h.ledger.addImported(name, nil, nil) })
+	return h.log.update(func() error { return h.log.ledger.addImported(name, nil, nil) })
 }
 
 // IsImported reports whether [Head.Import] or [Head.MarkImported] has succeeded for a name.
 func (h *Head) IsImported(name string) (bool, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.isClosed {
-		return false, ErrClosed
-	}
-	value, err := h.ledger.get(importedBucket, []byte(name))
+	var value []byte
+	err := h.log.viewLedger(func(l *ledger) (err error) {
+		value, err = l.get(importedBucket, []byte(name))
+		return err
+	})
 	return value != nil, err
 }
 
 // ForgetImported resets [Head.IsImported] to false for the journal objects whose names sort before the given name.
 func (h *Head) ForgetImported(before string) error {
-	return h.update(func() error { return h.ledger.deleteKeys(importedBucket, []byte(before), nil) })
+	return h.log.update(func() error { return h.log.ledger.deleteKeys(importedBucket, []byte(before), nil) })
 }
 
 // dropCopies drops the rows and pending events that another head has already flushed or erased.
@@ -176,7 +175,7 @@ func (h *Head) dropCopies(receipts []*receipt, tombstones timeChanges) (int, err
 		// drop all of it. Count it as lost, unless a tombstone shows that the exchange was erased.
 		if !hasTombstone(stored.key, true) && !hasTombstone(stored.key, false) {
 			x := stored.exchange
-			h.ledger.unsavedLost[stored.key] = lostRow{
+			h.log.ledger.unsavedLost[stored.key] = lostRow{
 				IsTraced: true, Namespace: x.Namespace, Service: x.Service, First: x.Time, Last: x.Time,
 			}
 		}
@@ -187,7 +186,7 @@ func (h *Head) dropCopies(receipts []*receipt, tombstones timeChanges) (int, err
 // DropErased drops the rows and pending events that satisfy Options.IsErased. Call it after learning of
 // another server's erasure. It blocks appends while it scans the head, and returns the time of each dropped row.
 func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
-	err = h.update(func() error {
+	err = h.log.update(func() error {
 		_, err := h.dropIf(func(stored *entry) (isDropped, needsTombstone bool) {
 			isErased := h.options.IsErased(stored.exchange)
 			if isErased {
@@ -201,11 +200,11 @@ func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
 }
 
 // dropIf durably drops the rows and pending events that decide selects by their short columns. With needsTombstone, a
-// dropped pending event leaves a tombstone for the other event of its exchange. Call it within Head.update.
+// dropped pending event leaves a tombstone for the other event of its exchange. Call it within wal.update.
 func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dropped int, err error) {
 	var entries []entry
-	for _, event := range h.selectPending(anyEvent) {
-		stored, err := h.readOrDiscard(event.location, shortSection)
+	for _, event := range h.log.pending.inArrivalOrder(anyEvent) {
+		stored, err := h.log.readOrDiscard(event.location, shortSection)
 		if err != nil {
 			return 0, err
 		}
@@ -222,11 +221,11 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dro
 		}
 	}
 
-	for _, s := range h.segments {
+	for _, s := range h.log.segments {
 		discard := record{kind: recordDiscard, replaces: int64(s.number)}
 		var carried []byte
 		for _, at := range s.rows {
-			stored, err := h.readOrDiscard(at, shortSection)
+			stored, err := h.log.readOrDiscard(at, shortSection)
 			if err != nil {
 				return 0, err
 			}
@@ -248,10 +247,10 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dro
 	if dropped == 0 {
 		return 0, nil
 	}
-	if err := h.write(entries...); err != nil {
+	if err := h.log.write(entries...); err != nil {
 		return 0, err
 	}
-	return dropped, errors.Join(h.commitWrites(), h.ledger.storeLost())
+	return dropped, errors.Join(h.log.commitWrites(), h.log.ledger.storeLost())
 }
 
 // selectUnknown returns the receipts of the events that have not arrived, each once.

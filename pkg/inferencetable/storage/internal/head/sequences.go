@@ -199,17 +199,17 @@ func decodeHistory(encoded []byte) (history senderHistory, err error) {
 // midnight. Store the summaries of those days first.
 func (h *Head) ForgetSequences(before time.Time) error {
 	cutoff := table.NewTimestamp(before)
-	err := h.update(func() error {
+	err := h.log.update(func() error {
 		// If a sender with unsaved changes has days to forget, save the checkpoint first, or log replay would restore them.
-		for _, overlay := range h.ledger.sequences.overlay {
+		for _, overlay := range h.log.ledger.sequences.overlay {
 			if len(overlay.history.daysToKeep(cutoff)) < len(overlay.history.Days) {
-				if err := h.cut(); err != nil {
+				if err := h.log.cut(); err != nil {
 					return err
 				}
 				break
 			}
 		}
-		return h.ledger.update(func(tx *bolt.Tx) error { return h.ledger.sequences.forget(tx, cutoff) })
+		return h.log.ledger.update(func(tx *bolt.Tx) error { return h.log.ledger.sequences.forget(tx, cutoff) })
 	})
 	if err != nil {
 		return fmt.Errorf("forget old sequence numbers: %w", err)

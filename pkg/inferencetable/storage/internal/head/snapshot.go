@@ -25,7 +25,7 @@ type Snapshot struct {
 	Segments []*RowSet
 	// Pending holds a row for each event that waits for the other event of its exchange. It is never nil.
 	Pending *RowSet
-	// Unreadable names the corrupt records, which are in none of the row sets.
+	// Unreadable lists the corrupt records, which are in none of the row sets.
 	Unreadable []*table.UnreadableError
 
 	// Release closes the files that only the snapshot still uses. Its row sets must not be used afterwards. Further
@@ -33,7 +33,7 @@ type Snapshot struct {
 	Release func()
 }
 
-// Segment returns the rows of a segment, or nil if the snapshot lacks it. It ignores the checksum in id.
+// Segment returns the rows of a segment, or nil if the snapshot does not have it. It ignores the checksum in id.
 func (s *Snapshot) Segment(id uuid.UUID) *RowSet {
 	for _, rows := range s.Segments {
 		if block.IsSameSegment(rows.ID, id) {
@@ -46,21 +46,21 @@ func (s *Snapshot) Segment(id uuid.UUID) *RowSet {
 // Snapshot returns all unflushed rows and pending events. The caller must release it.
 func (h *Head) Snapshot() (*Snapshot, error) {
 	var snapshot *Snapshot
-	err := h.withDurableState(func() error {
-		unreadable, err := h.unreadable()
+	err := h.log.withDurableState(func() error {
+		unreadable, err := h.log.quarantine.unreadable(h.log.segments)
 		if err != nil {
 			return err
 		}
-		snapshot = &Snapshot{Pending: h.pendingRows(), Unreadable: unreadable}
+		snapshot = &Snapshot{Pending: pendingRows(h.log), Unreadable: unreadable}
 
-		segments := slices.Clone(h.segments)
+		segments := slices.Clone(h.log.segments)
 		for _, s := range segments {
 			s.references.Add(1)
-			isOpenAndUnflushed := s == h.openSegment() && !s.isFlushed
+			isOpenAndUnflushed := s == h.log.openSegment() && !s.isFlushed
 			if s.needsFlush() || isOpenAndUnflushed {
 				snapshot.Segments = append(snapshot.Segments, &RowSet{
 					ID: s.flushID(), TimeRange: s.times, FirstRowAt: s.firstRowAt, HasDiscards: s.hasDiscards,
-					head: h, rows: s.rows, segment: s, notes: s.notes,
+					log: h.log, rows: s.rows, segment: s, notes: s.notes,
 				})
 			}
 		}
@@ -75,9 +75,9 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 	return snapshot, nil
 }
 
-func (h *Head) pendingRows() *RowSet {
-	set := &RowSet{head: h, rows: make([]location, 0, len(h.pending))}
-	for _, event := range h.pending {
+func pendingRows(log *wal) *RowSet {
+	set := &RowSet{log: log, rows: make([]location, 0, log.pending.count())}
+	for _, event := range log.pending.all() {
 		if len(set.rows) == 0 {
 			set.TimeRange = table.TimeRange{Min: event.time, Max: event.time}
 		}
@@ -101,7 +101,7 @@ type RowSet struct {
 	// HasDiscards is true if rows were dropped from the segment because another head had flushed or erased them.
 	HasDiscards bool
 
-	head *Head
+	log  *wal
 	rows []location
 	// segment is the log file, and notes locates its records that are not rows. Both are nil for the pending events.
 	segment *segment
@@ -128,7 +128,7 @@ func (r *RowSet) Scan(
 ) error {
 	readValues := (&longColumnReader{column: column}).values
 	if column.IsShort() {
-		readValues = (&shortColumnReader{cache: r.head.options.Cache, column: column}).values
+		readValues = (&shortColumnReader{cache: r.log.options.Cache, column: column}).values
 	}
 
 	buffer := membudget.NewScope(ctx)
@@ -222,9 +222,7 @@ func (r *RowSet) readError(at location, err error) error {
 	if !errors.Is(err, errCorrupt) {
 		return fmt.Errorf("read the head: %w", err)
 	}
-	r.head.mu.Lock()
-	defer r.head.mu.Unlock()
-	return r.head.discardCorrupt(at)
+	return r.log.reportCorrupt(at)
 }
 
 // longColumnReader reads one text or body column of many records.

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// reportInterval is how often an agent sends a report: a numbered event without an exchange, which reveals gaps.
+	// reportInterval is how often a sidecar sends a report: a numbered event without an exchange, which reveals gaps.
 	reportInterval = time.Minute
-	// silenceTimeout is the longest time between two events of a running agent.
+	// silenceTimeout is the longest time between two events of a running sidecar.
 	silenceTimeout = 2 * reportInterval
 )
 
-// arrivalVisitor receives an arrived event's sequence number, and the Unix time by which the agent had assigned it.
+// arrivalVisitor receives an arrived event's sequence number, and the Unix time by which the sidecar had assigned it.
 type arrivalVisitor func(sequence uint64, numberedBy int64)
 
 // sender holds the daily summaries of one sender's events, and the sequence numbers that have arrived.
@@ -70,11 +70,11 @@ type summaries struct {
 	othersWatermark time.Time
 	watermark       time.Time
 	byDay           map[summaryKey]*completeness.Summary
-	// lostStarts lists the agents whose first events have not arrived.
+	// lostStarts lists the sidecars whose first events have not arrived.
 	lostStarts []lostStart
 }
 
-// lostStart describes the earliest event that has arrived from an agent, if its sequence number is not 1.
+// lostStart describes the earliest event that has arrived from a sidecar, if its sequence number is not 1.
 type lostStart struct {
 	namespace, service string
 	sequence           uint64
@@ -113,7 +113,7 @@ func (v *summaries) finish(lost map[table.Digest]lostRow) []completeness.Summary
 				summary.Limit = completeness.LimitOtherServers
 			}
 		}
-		if summary.ProvenUntil.After(v.now) { // An agent's clock is ahead.
+		if summary.ProvenUntil.After(v.now) { // A sidecar's clock is ahead.
 			summary.ProvenUntil = v.now
 			summary.Limit = completeness.LimitRunning
 		}
@@ -207,7 +207,7 @@ func (v *summaries) addMissingRequests(s *sender) {
 	}
 }
 
-// addStart counts the sequence numbers below the lowest one that has arrived from an agent, and returns the count.
+// addStart counts the sequence numbers below the lowest one that has arrived from a sidecar, and returns the count.
 func (v *summaries) addStart(s *sender) uint64 {
 	day := s.firstDay()
 	if day.Lowest <= 1 {
@@ -286,8 +286,8 @@ func (v *summaries) addMidnight(s *sender, day, nextDay senderDay, counted uint6
 	}
 }
 
-// addTail records that the count is certain only up to the agent's last event or report. An agent that went silent
-// affects only the day of that event. Otherwise a single killed agent would leave every later day uncertain.
+// addTail records that the count is certain only up to the sidecar's last event or report. A sidecar that went silent
+// affects only the day of that event. Otherwise a single killed sidecar would leave every later day uncertain.
 func (v *summaries) addTail(s *sender) {
 	last := s.lastEvent().Time()
 	switch {

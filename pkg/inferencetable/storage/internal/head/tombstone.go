@@ -14,7 +14,7 @@ import (
 )
 
 // An event tombstone drops an event that arrives after the other event of its exchange was erased. The erasure's filter
-// may not match the late event: for example, a response does not name the user that the request's body names.
+// may not match the late event: for example, a response does not identify the user, but the request's body does.
 //
 // A client of KServe's logger can reuse an ID. So a tombstone drops only one event, and only an event whose time is
 // close to the time of the erased event.
@@ -47,11 +47,11 @@ func (h *Head) AddTombstones(halves []*table.Exchange) error {
 			tombstones = append(tombstones, tombstoneEntry(joinKey(h.tenant(half), half), half))
 		}
 	}
-	err := h.update(func() error {
-		if err := h.writeDurably(tombstones...); err != nil {
+	err := h.log.update(func() error {
+		if err := h.log.writeDurably(tombstones...); err != nil {
 			return err
 		}
-		return h.cutIfFull()
+		return h.log.cutIfFull()
 	})
 	if err != nil {
 		return fmt.Errorf("record tombstones for unpaired events: %w", err)
@@ -62,7 +62,7 @@ func (h *Head) AddTombstones(halves []*table.Exchange) error {
 // dropIfErased drops a new event that has no pending partner, if a tombstone matches the event.
 func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *receipt) (isDropped bool, err error) {
 	key := tombstoneKey(joinKey, isRequestOnly(x))
-	erasedTime, hasTombstone, err := h.ledger.tombstones.get(key[:])
+	erasedTime, hasTombstone, err := h.log.ledger.tombstones.get(key[:])
 	switch {
 	case err != nil:
 		return false, err
@@ -78,7 +78,7 @@ func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *re
 // drop writes a record in place of an erased event. The event's receipt is stored too, so that the event leaves no gap.
 func (h *Head) drop(arrival *receipt, change entry) error {
 	change.receipt = arrival
-	if err := h.write(change); err != nil {
+	if err := h.log.write(change); err != nil {
 		return err
 	}
 	h.counters.ErasedEvents++
