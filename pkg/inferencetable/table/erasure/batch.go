@@ -37,6 +37,10 @@ func (s *batchSize) hasMaxBytes() bool {
 	return s.rowBytes >= table.MaxScoreTargetBytes
 }
 
+func (s *batchSize) isFull() bool {
+	return s.hasMaxIDs() || s.hasMaxBytes()
+}
+
 // batches splits rows or scores into groups that each fit into one request to a server. rowOf returns an item in the
 // form in which it is sent. An error ends the sequence.
 func batches[T any](items iter.Seq2[T, error], rowOf func(T) *table.Exchange) iter.Seq2[[]T, error] {
@@ -116,7 +120,7 @@ func isFull(batch []*table.Exchange) bool {
 	for _, x := range batch {
 		size.add(x)
 	}
-	return size.hasMaxIDs() || size.hasMaxBytes()
+	return size.isFull()
 }
 
 func firstBatch(rows iter.Seq2[*table.Exchange, error]) ([]*table.Exchange, error) {

@@ -29,6 +29,8 @@ type Copy struct {
 type copier struct {
 	*criteria
 	out *Copy
+	// skipsScores is true if the table has never stored a score.
+	skipsScores bool
 	// written counts the rows and the score versions by their digests.
 	written map[table.Digest]int
 }
@@ -38,10 +40,25 @@ func newCopier(c *criteria, out *Copy) *copier {
 }
 
 // writeMatches writes the matching rows, with the snippets of the filter's text, from a single query. That is faster than
-// reading them by their IDs in handleRows, which then skips them.
-func (c *copier) writeMatches(ctx context.Context) error {
+// reading them by their IDs in handleRows, which then skips them. If they fit into one batch, it returns their short
+// columns, so that the selector need not read them again. Otherwise it returns nil.
+func (c *copier) writeMatches(ctx context.Context) ([]*table.Exchange, error) {
+	var matches []*table.Exchange
+	var size batchSize
 	query := table.SearchQuery{Query: table.Query{Filter: c.filter, WithScores: true}, IncludeResent: true}
-	return c.writeRows(c.Querier.Search(ctx, query), func(*table.Exchange) bool { return true })
+	err := c.writeRows(c.Querier.Search(ctx, query), func(x *table.Exchange) bool {
+		if !size.isFull() {
+			short := table.ShortColumns.Apply(x)
+			short.Scores = nil
+			matches = append(matches, short)
+			size.add(short)
+		}
+		return true
+	})
+	if err != nil || size.isFull() {
+		return nil, err
+	}
+	return matches, nil
 }
 
 // The copier has already received the halves and the linked rows in handleRows.
@@ -111,6 +128,9 @@ func (c *copier) writeRows(hits iter.Seq2[table.Hit, error], isWanted func(*tabl
 }
 
 func (c *copier) writeScores(ctx context.Context, targets scoring.Targets) error {
+	if c.skipsScores {
+		return nil
+	}
 	for _, server := range c.Servers {
 		isNew := c.startRead()
 		for version, err := range server.ReadScores(ctx, c.filter, targets) {

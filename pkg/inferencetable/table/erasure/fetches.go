@@ -43,7 +43,7 @@ func (s *selector) followFetches(ctx context.Context, rows []*table.Exchange, de
 
 	filter := s.team
 	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
-	return s.readBatches(ctx, filter, s.unreadable, func(fetches []*table.Exchange) error {
+	return s.readBatches(ctx, s.excludingCreators(filter, creators), s.unreadable, func(fetches []*table.Exchange) error {
 		var own, ofOtherUsers []*table.Exchange
 		for _, x := range fetches {
 			if !isFetch(x) {

@@ -30,6 +30,9 @@ func (s *selector) followHops(ctx context.Context, rows []*table.Exchange, depth
 	// levels groups the rows of called services by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
 	for some := range slices.Chunk(rows, chainRows) {
+		if !s.mayHaveHops(ctx, some) {
+			continue
+		}
 		chains, err := hop.Finder{Querier: s.Querier, Among: s.team, Unreadable: s.unreadable}.Find(ctx, some)
 		if err != nil {
 			return err

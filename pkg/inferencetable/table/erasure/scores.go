@@ -125,3 +125,11 @@ func (t Table) hasMatchingExchange(
 	}
 	return false, nil
 }
+
+// mayHaveScores returns false if no server has ever stored a score. Without a text or a user, the search is cheap.
+func (c *criteria) mayHaveScores(ctx context.Context) bool {
+	for _, err := range c.findNamedScores(ctx, c.team) {
+		return !errors.Is(err, errNoScores)
+	}
+	return true
+}

@@ -51,6 +51,8 @@ type selector struct {
 	handler handler
 	// listsLinks is true if the linked rows that are not erased must be reported.
 	listsLinks bool
+	// knownMatches is optional. It has all matches, if this pass has just read them and they fit into one batch.
+	knownMatches []*table.Exchange
 
 	// isOpen marks the rows whose links are being followed, to break cycles.
 	isOpen map[hop.Ref]bool
@@ -111,7 +113,7 @@ func (s *selector) selectRemainingScores(ctx context.Context) error {
 
 // selectRows selects the matching rows, and the rows that are linked to them.
 func (s *selector) selectRows(ctx context.Context) error {
-	err := s.readBatches(ctx, s.filter, s.unreadable, func(matches []*table.Exchange) error {
+	err := s.readMatches(ctx, func(matches []*table.Exchange) error {
 		s.noteMatches(matches)
 		return s.follow(ctx, matches, 0)
 	})
@@ -125,6 +127,13 @@ func (s *selector) selectRows(ctx context.Context) error {
 		return err
 	}
 	return s.keepDerivedInOtherTeams(ctx)
+}
+
+func (s *selector) readMatches(ctx context.Context, handle func([]*table.Exchange) error) error {
+	if len(s.knownMatches) > 0 {
+		return handle(s.knownMatches)
+	}
+	return s.readBatches(ctx, s.filter, s.unreadable, handle)
 }
 
 func (s *selector) noteMatches(matches []*table.Exchange) {

@@ -78,7 +78,8 @@ func (t Table) Copy(ctx context.Context, filter table.Filter, out *Copy) error {
 	s.handler, s.listsLinks = writer, false
 
 	// The rows come first, because each includes its current scores, which must not be written a second time.
-	err = writer.writeMatches(ctx)
+	s.knownMatches, err = writer.writeMatches(ctx)
+	writer.skipsScores = err == nil && !c.mayHaveScores(ctx)
 	if err == nil {
 		err = s.selectRows(ctx)
 	}

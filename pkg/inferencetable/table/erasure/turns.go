@@ -61,7 +61,7 @@ func (f *turnFinder) keepTurnsOfConversations(ctx context.Context) error {
 	if len(f.firstMatches) <= MaxRelatedIDs {
 		filter.Where[table.ConversationIDColumn.Name] = slices.Sorted(maps.Keys(f.firstMatches))
 	}
-	return f.readBatches(ctx, filter, f.unreadable, func(turns []*table.Exchange) error {
+	return f.readBatches(ctx, f.excludingMatches(filter), f.unreadable, func(turns []*table.Exchange) error {
 		kept := make(map[KeptReason][]*table.Exchange)
 		for _, x := range turns {
 			first, isMatched := f.firstMatches[x.ConversationID]
