@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,6 +36,10 @@ const (
 	ampleBytes = 10 << 30
 	// dirSizeMaxAge is how long the size of the table's directory is remembered. It is too short to fill ampleBytes.
 	dirSizeMaxAge = 10 * time.Second
+	// While spareBytes are free in addition to the reserve, the volume is measured only once in spareMaxAge, and not for
+	// each event. That time is too short to fill spareBytes.
+	spareBytes  = 1 << 30
+	spareMaxAge = 10 * time.Millisecond
 	// largestFileMaxAge is how long the size of the largest file is remembered.
 	largestFileMaxAge = time.Second
 	// volumeListTimeout bounds the listing of the volume, for which events wait.
@@ -60,6 +65,9 @@ type spaceGuard struct {
 	// dirBytes is the size of all files in the table's directory.
 	dirBytes      int64
 	dirMeasuredAt time.Time
+
+	// spareAt is when check last found spareBytes free in addition to the reserve. It does not need mu.
+	spareAt atomic.Pointer[time.Time]
 }
 
 // reservedBytes returns the free space that the flush of a head, and then the rewrite of a file, need.
@@ -90,9 +98,16 @@ func (g *spaceGuard) hasRoomForLargeBody(bodyBytes int64) bool {
 
 // check returns an error if the volume has no room for events.
 func (g *spaceGuard) check() error {
+	if at := g.spareAt.Load(); at != nil && time.Since(*at) < spareMaxAge {
+		return nil
+	}
 	space := g.options.MeasureVolume(g.options.Dir)
+	worstCase := g.reservedBytes(space, g.options.SegmentBytes, maxMerge.bytes)
+	if space.Free >= worstCase+spareBytes {
+		g.spareAt.Store(new(time.Now()))
+	}
 	// Most volumes have room for the worst case, and need no listing.
-	if space.Capacity == 0 || space.Free >= g.reservedBytes(space, g.options.SegmentBytes, maxMerge.bytes) {
+	if space.Capacity == 0 || space.Free >= worstCase {
 		return nil
 	}
 	heads := g.takeSample()
