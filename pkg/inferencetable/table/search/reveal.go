@@ -152,6 +152,9 @@ func visitFormField(field string, depth int, visit func(unescape.Blob)) {
 
 // visitBlobs calls visitValue for the values in a form, in JSON or in another text.
 func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
+	if text == "" {
+		return
+	}
 	if bodyparse.Sniff("", jsonview.Bytes(text)) == bodyparse.Multipart {
 		for part := range bodyparse.FormParts(text) {
 			content := part.Content.In(text)
@@ -161,7 +164,8 @@ func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
 		return
 	}
 	isEncoded := func(text string) bool { return !strings.Contains(text, `"`) && !strings.Contains(text, " ") }
-	if !isEncoded(text) && !formStart.MatchString(text) {
+	// The first byte rules out a form for most bodies, and is much cheaper to test than the pattern.
+	if !isEncoded(text) && (text[0] == '{' || !formStart.MatchString(text)) {
 		visitStrings("", text, depth, visit)
 		return
 	}
