@@ -136,14 +136,14 @@ func Join(request, response *Exchange) *Exchange {
 // fillNulls copies the columns that are not set in x from another exchange.
 func fillNulls(x, from *Exchange) {
 	for _, column := range Columns {
-		if !isSet(column, x) && isSet(column, from) {
-			column.Values(from, func(value Value) { column.Set(x, value) })
+		if !isSet(column, x) {
+			column.StoredValues(from, func(value Value) { column.Set(x, value) })
 		}
 	}
 }
 
 func isSet(column *Column, x *Exchange) bool {
 	hasValue := false
-	column.Values(x, func(Value) { hasValue = true })
-	return hasValue && !column.IsDefaulted(x)
+	column.StoredValues(x, func(Value) { hasValue = true })
+	return hasValue
 }

@@ -29,11 +29,9 @@ const (
 func (x *Exchange) Sanitize() (isTruncated bool) {
 	x.Time = min(max(x.Time, 0), MaxTimestamp)
 
-	for _, column := range Columns {
-		if column.Type == TypeString && !column.IsShort() {
-			field := column.field(x).(*string)
-			*field = strutil.ValidUTF8(*field)
-		}
+	for _, offset := range longStringOffsets {
+		field := x.stringAt(offset)
+		*field = strutil.ValidUTF8(*field)
 	}
 	isTruncated = x.SanitizeShortColumns()
 	if !isMetadataValid(x.Metadata) {
@@ -45,14 +43,21 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 // SanitizeShortColumns is the part of [Exchange.Sanitize] for short columns. A blank value becomes NULL, because
 // reports put stored values into filters, which refuse a blank one. Sanitize also empties blank metadata values.
 func (x *Exchange) SanitizeShortColumns() (isTruncated bool) {
-	for _, column := range Columns {
-		if column.Type == TypeString && column.IsShort() {
-			field := column.field(x).(*string)
+	for _, offset := range shortStringOffsets {
+		if field := x.stringAt(offset); *field != "" {
 			isTruncated = isTruncated || len(*field) > MaxShortBytes
 			*field = strutil.NonBlank(toShortUTF8(*field))
 		}
 	}
 	return isTruncated
+}
+
+// ShortStringBytes returns the exact size of the short strings, which [Exchange.SizeBytes] only estimates.
+func (x *Exchange) ShortStringBytes() (size int64) {
+	for _, offset := range shortStringOffsets {
+		size += int64(len(*x.stringAt(offset)))
+	}
+	return size
 }
 
 // WithoutBlank applies the rule of [Exchange.SanitizeShortColumns] for blanks to one value, because an earlier release

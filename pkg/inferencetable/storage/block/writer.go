@@ -109,24 +109,12 @@ func (w *Writer) appendSanitized(x *table.Exchange) error {
 	if w.index != nil {
 		w.index.append(x)
 	}
-	w.groupBytes += x.SizeBytes() + shortStringBytes(x)
+	// A client can send a path of many KiB, and each distinct one is kept in a dictionary until its row group is complete.
+	w.groupBytes += x.SizeBytes() + x.ShortStringBytes()
 	if w.groupBytes >= w.maxGroupBytes {
 		return w.flushRowGroup()
 	}
 	return nil
-}
-
-// shortStringBytes returns the exact size of x's short strings, which [table.Exchange.SizeBytes] only estimates. A
-// client can send a path of many KiB, and each distinct one stays in a dictionary until its row group is complete.
-func shortStringBytes(x *table.Exchange) int64 {
-	size := 0
-	for _, column := range table.Columns {
-		if column.Type == table.TypeString && column.IsShort() {
-			value, _ := column.Get(x)
-			size += len(value.Text)
-		}
-	}
-	return int64(size)
 }
 
 // SetProperty sets an entry of the file's key-value metadata, such as [ReportProperty], at any time before Close.

@@ -47,6 +47,9 @@ type checkpoint struct {
 	// lastSegment is the number of the last segment whose receipts the file includes.
 	lastSegment uint64
 	fileBytes   int64
+	// isEmpty has an entry for each bucket that was read since the last update. It saves a transaction for each event,
+	// which must look for a tombstone although most tables have none.
+	isEmpty map[string]bool
 }
 
 // openCheckpoint opens the ledger's bbolt file, which also locks the head's directory against other processes.
@@ -65,7 +68,7 @@ func openCheckpoint(options *Options) (*checkpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w (%s)", checkpointName, err, checkpointRemedy)
 	}
-	c := &checkpoint{db: db}
+	c := &checkpoint{db: db, isEmpty: make(map[string]bool)}
 	if err := c.update(c.initialize); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -92,6 +95,7 @@ func (c *checkpoint) initialize(tx *bolt.Tx) error {
 
 // update commits a transaction. Insert keys in ascending order: in any other order, bbolt takes quadratic time.
 func (c *checkpoint) update(change func(*bolt.Tx) error) error {
+	clear(c.isEmpty)
 	if err := c.db.Update(change); err != nil {
 		return fmt.Errorf("update %s: %w", checkpointName, err)
 	}
@@ -103,8 +107,16 @@ func (c *checkpoint) update(change func(*bolt.Tx) error) error {
 
 // get returns a copy of a value, or nil if the key does not exist.
 func (c *checkpoint) get(bucket, key []byte) (value []byte, err error) {
+	if c.isEmpty[string(bucket)] {
+		return nil, nil
+	}
 	err = c.db.View(func(tx *bolt.Tx) error {
-		value = bytes.Clone(tx.Bucket(bucket).Get(key))
+		b := tx.Bucket(bucket)
+		value = bytes.Clone(b.Get(key))
+		if _, isKnown := c.isEmpty[string(bucket)]; !isKnown {
+			first, _ := b.Cursor().First()
+			c.isEmpty[string(bucket)] = first == nil
+		}
 		return nil
 	})
 	return value, err

@@ -23,7 +23,11 @@ import (
 type Receipts []byte
 
 func (r Receipts) with(stored *record) Receipts {
-	for _, arrival := range decodeReceipts(stored.receipts()) {
+	arrivals := decodeReceipts(stored.carried)
+	if stored.receipt != nil {
+		arrivals = append(arrivals, new(*stored.receipt))
+	}
+	for _, arrival := range arrivals {
 		// If the sequence number identifies the event, other heads need only the start of its ID and the day of its
 		// arrival. Zero the rest, so that it takes no space after compression.
 		if arrival.ownsSequence() {
@@ -68,11 +72,11 @@ func (r *RowSet) Receipts(rows rowset.Selection) (Receipts, error) {
 	var receipts Receipts
 	for _, row := range rows {
 		at := r.rows[row]
-		stored, err := at.read(shortSection)
+		stored, err := at.segment().readRecord(at.offset, at.sizes)
 		if err != nil {
 			return nil, r.readError(at, err)
 		}
-		receipts = receipts.with(&stored.record)
+		receipts = receipts.with(&stored)
 	}
 	return receipts, nil
 }
@@ -82,14 +86,14 @@ func (r *RowSet) Receipts(rows rowset.Selection) (Receipts, error) {
 func (r *RowSet) ReceiptsWithoutRows() (Receipts, error) {
 	var receipts Receipts
 	for _, n := range r.notes {
-		stored, err := r.segment.readEntry(n.offset, n.sizes, shortSection)
+		stored, err := r.segment.readRecord(n.offset, n.sizes)
 		if errors.Is(err, errCorrupt) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the head: %w", err)
 		}
-		receipts = receipts.with(&stored.record)
+		receipts = receipts.with(&stored)
 	}
 	return receipts, nil
 }
