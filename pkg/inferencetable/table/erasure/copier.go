@@ -29,7 +29,8 @@ type Copy struct {
 type copier struct {
 	*criteria
 	out *Copy
-	// skipsScores is true if the table has never stored a score.
+	// skipsScores is true if the table has never stored a score. handleScores asks the servers even then, so that the copy
+	// fails if one is too old to return scores.
 	skipsScores bool
 	// written counts the rows and the score versions by their digests.
 	written map[table.Digest]int
@@ -101,6 +102,9 @@ func (c *copier) handleRows(ctx context.Context, selected []*table.Exchange) err
 			return err
 		}
 	}
+	if c.skipsScores {
+		return nil
+	}
 	return c.writeScores(ctx, scoring.Targets{Exchanges: selected})
 }
 
@@ -128,9 +132,6 @@ func (c *copier) writeRows(hits iter.Seq2[table.Hit, error], isWanted func(*tabl
 }
 
 func (c *copier) writeScores(ctx context.Context, targets scoring.Targets) error {
-	if c.skipsScores {
-		return nil
-	}
 	for _, server := range c.Servers {
 		isNew := c.startRead()
 		for version, err := range server.ReadScores(ctx, c.filter, targets) {

@@ -127,6 +127,19 @@ func TestExclusionsChangeNoSelection(t *testing.T) {
 	}
 }
 
+func TestFetchAtThePathOfAnotherCreatorIsSelected(t *testing.T) {
+	const first, second = "resp_0123456789abcdef", "resp_fedcba9876543210"
+	database := storeRows(t, []table.Exchange{
+		{UserID: "ada", Method: "POST", Path: "/v1/responses", ResponseID: first},
+		{UserID: "ada", Method: "POST", Path: "/v1/responses/" + first, ResponseID: second},
+		{Method: "POST", Path: "/v1/responses/" + first, ResponseID: first},
+	})
+	whole := erasure.Table{Querier: database, Servers: []erasure.Server{database}}
+	if ids := copyIDs(t, whole, table.Filter{}.With("user_id", "ada")); len(ids) != 3 {
+		t.Errorf("got the rows %v, want the two matches and the fetch", ids)
+	}
+}
+
 func TestUnlinkedMatchesAreReadOnce(t *testing.T) {
 	rows := make([]table.Exchange, 20)
 	for i := range rows {
