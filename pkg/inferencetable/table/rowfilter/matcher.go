@@ -50,12 +50,26 @@ func Compile(filter table.Filter) (*Matcher, error) {
 		return nil, err
 	}
 
+	var exclusions []condition
+	for _, exclusion := range filter.Excluded() {
+		excluded, err := Compile(exclusion)
+		if err != nil {
+			return nil, err
+		}
+		exclusions = append(exclusions, condition{excluded: excluded})
+	}
+
 	m := &Matcher{filter: filter}
 	if filter.Scope != nil {
 		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
 	}
 	if filter.IDs != nil {
-		m.conditions = append(m.conditions, idsCondition(filter.IDs, table.ExchangeIDColumns...))
+		byID := idsCondition(filter.IDs, table.ExchangeIDColumns...)
+		if len(exclusions) > 0 {
+			// Apply the exclusions after the index, but before the IDs, which are spread over several large columns.
+			byID.unless = &condition{excluded: &Matcher{conditions: exclusions}}
+		}
+		m.conditions = append(m.conditions, byID)
 	}
 	if filter.DerivedFrom != nil {
 		m.conditions = append(m.conditions, idsCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
@@ -65,13 +79,7 @@ func Compile(filter table.Filter) (*Matcher, error) {
 			m.conditions = append(m.conditions, clauseCondition(clause, filter.TeamBy))
 		}
 	}
-	for _, exclusion := range filter.Excluded() {
-		excluded, err := Compile(exclusion)
-		if err != nil {
-			return nil, err
-		}
-		m.conditions = append(m.conditions, condition{excluded: excluded})
-	}
+	m.conditions = append(m.conditions, exclusions...)
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
 	}
