@@ -116,8 +116,8 @@ func (p *probe) Select(ctx context.Context, query table.Query) iter.Seq2[*table.
 			return
 		}
 		query.Limit = 1
-		for range p.Querier.Select(ctx, query) {
-			p.hasResult = true
+		for x, err := range p.Querier.Select(ctx, query) {
+			p.hasResult = x != nil || err != nil
 			return
 		}
 	}
