@@ -6,15 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
-	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -55,12 +53,12 @@ type Block struct {
 	// tail holds the last bytes of the file.
 	tail []byte
 
-	file      *parquet.File
-	numRows   int
-	layout    layout
-	rowGroups []rowGroup
-	// mayHaveBlanks is true for a file of an earlier release: see [table.Column.WithoutBlank].
-	mayHaveBlanks bool
+	// footerBytes is the size of the encoded footer, which rowGroups refer to.
+	footerBytes int
+	schema      *storedSchema
+	properties  map[string]string
+	numRows     int
+	rowGroups   []rowGroup
 	// partBounds are the sorted offsets between the parts of the file: see findPartBounds.
 	partBounds []int64
 
@@ -73,8 +71,8 @@ var _ rowset.RowSet = (*Block)(nil)
 
 // Open opens an object of a bucket and reads its footer. The block outlives ctx.
 //
-// If the file's index rules out all rows for one of the lookups, Open returns [ErrRuledOut] before it decodes the
-// footer, which takes most of its time. An erasure must pass no lookups: see [Block.Indexed].
+// If the file's index rules out all rows for one of the lookups, Open returns [ErrRuledOut] before it scans the
+// footer. An erasure must pass no lookups: see [Block.Indexed].
 func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object, lookups ...rowset.Lookup) (*Block, error) {
 	reader, err := bucket.Open(ctx, object)
 	if err != nil {
@@ -109,24 +107,33 @@ func (b *Block) readTail(src *source) error {
 }
 
 func (b *Block) readFooter(src *source) error {
-	// parquet-go keeps the reader that it is given, but never reads through it again: each later call passes its own
-	// source.
-	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
-		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
+	end := len(b.tail) - trailerBytes
+	length := int64(binary.LittleEndian.Uint32(b.tail[end:]))
+	if string(b.tail[len(b.tail)-len(magic):]) != magic || length > b.size-trailerBytes {
+		return errCorrupt
+	}
+	b.footerBytes = int(length)
+	encoded := b.tail[max(end-b.footerBytes, 0):end]
+	if b.footerBytes > end {
+		encoded = make([]byte, length)
+		if _, err := src.ReadAt(encoded, b.size-trailerBytes-length); err != nil {
+			return err
+		}
+	}
+
+	footer, err := scanFooter(encoded)
 	if err != nil {
 		return err
 	}
-
-	b.file = file
-	if err := checkVersion(file); err != nil {
+	b.properties = footer.properties
+	if err := checkVersion(b.properties); err != nil {
 		return err
 	}
-	if b.layout, err = newLayout(file.Root()); err != nil {
+	if b.schema, err = loadSchema(footer.schema); err != nil {
 		return err
 	}
-	b.mayHaveBlanks = mayHaveBlanks(file.Root())
-	for i := range file.RowGroups() {
-		if err := b.addRowGroup(i); err != nil {
+	for _, group := range footer.rowGroups {
+		if err := b.addRowGroup(group); err != nil {
 			return err
 		}
 	}
@@ -145,11 +152,9 @@ func (b *Block) findPartBounds() []int64 {
 		bounds = append(bounds, at.Offset, at.Offset+int64(at.Granules.Offset))
 	}
 	for _, group := range b.rowGroups {
-		for i := range group.metadata.Columns {
-			column := &group.metadata.Columns[i].MetaData
-			if column.TotalCompressedSize >= largeChunkBytes {
-				start := cmp.Or(column.DictionaryPageOffset, column.DataPageOffset)
-				bounds = append(bounds, start, start+column.TotalCompressedSize)
+		for i := range group.chunks {
+			if chunk := &group.chunks[i]; chunk.storedBytes >= largeChunkBytes {
+				bounds = append(bounds, chunk.offset, chunk.offset+chunk.storedBytes)
 			}
 		}
 	}
@@ -167,8 +172,8 @@ func (b *Block) partAt(offset int64) objstore.Range {
 	return objstore.Range{Start: b.partBounds[next-1], End: b.partBounds[next]}
 }
 
-func checkVersion(file *parquet.File) error {
-	text, isSet := file.Lookup(versionProperty)
+func checkVersion(properties map[string]string) error {
+	text, isSet := properties[versionProperty]
 	if !isSet {
 		return nil
 	}
@@ -184,26 +189,23 @@ func checkVersion(file *parquet.File) error {
 	return nil
 }
 
-func (b *Block) addRowGroup(index int) error {
-	metadata := &b.file.Metadata().RowGroups[index]
-	if metadata.NumRows < 0 || metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
+func (b *Block) addRowGroup(group rowGroup) error {
+	if len(group.chunks) != len(b.schema.leafSchemas) {
+		return errCorrupt
+	}
+	if group.numRows < 0 || int64(group.numRows) > maxRowsPerByte*b.size-int64(b.numRows) {
 		return formatError("corrupt file: implausible row count")
 	}
-	if metadata.NumRows > int64(maxRows-b.numRows) {
+	if group.numRows > maxRows-b.numRows {
 		return formatError(fmt.Sprintf("the file has more than %d rows: split it", maxRows))
 	}
-	if metadata.NumRows == 0 {
+	if group.numRows == 0 {
 		return nil
 	}
 
-	group := rowGroup{
-		firstRow: b.numRows,
-		numRows:  int(metadata.NumRows),
-		metadata: metadata,
-		chunks:   b.file.RowGroups()[index].ColumnChunks(),
-	}
+	group.firstRow = b.numRows
 	// Refuse NULL times here. A query skips column chunks by their statistics, and so might never notice them.
-	if group.chunk(table.TimeColumn, b.layout[table.TimeColumn][0]).NullCount() > 0 {
+	if group.chunks[b.schema.layout[table.TimeColumn][0]].numNulls > 0 {
 		return nullError(table.TimeColumn)
 	}
 	b.rowGroups = append(b.rowGroups, group)
@@ -216,13 +218,17 @@ func clampTime(micros int64) table.Timestamp {
 	return min(max(table.Timestamp(micros), 0), table.MaxTimestamp)
 }
 
-// FooterBytes estimates the memory that the open block takes.
+// FooterBytes estimates the memory that the open block takes once all its columns have been read.
 func (b *Block) FooterBytes() int64 {
-	const bytesPerColumnChunk = 1536
+	const outlineBytes, decodedBytes = 96, 3 << 10
 
-	bytes := len(b.tail)
+	bytes := len(b.tail) + b.footerBytes
 	for _, group := range b.rowGroups {
-		bytes += len(group.chunks) * bytesPerColumnChunk
+		for i := range group.chunks {
+			if bytes += outlineBytes; !group.chunks[i].isAllNull() {
+				bytes += decodedBytes
+			}
+		}
 	}
 	return int64(bytes)
 }

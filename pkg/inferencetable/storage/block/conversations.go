@@ -66,16 +66,19 @@ func (b *Block) ConversationFilter(ctx context.Context) (*ConversationFilter, er
 }
 
 func (f *ConversationFilter) read(src *source) error {
-	leaves := src.block.layout[table.ConversationIDColumn]
+	leaves := src.block.schema.layout[table.ConversationIDColumn]
 	if leaves == nil {
 		return nil
 	}
 	// Limit the bytes to read, in case a header is corrupt. The bloom filters cannot be larger than the file.
 	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
-		chunk := group.chunk(table.ConversationIDColumn, leaves[0])
-		if chunk.isAllNull() {
+		if group.chunks[leaves[0]].isAllNull() {
 			continue
+		}
+		chunk, err := src.block.openChunk(group, table.ConversationIDColumn, leaves[0])
+		if err != nil {
+			return err
 		}
 		filter, err := readBloomFilter(src, chunk.metadata.BloomFilterOffset, maxBytes)
 		if err != nil {

@@ -22,51 +22,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// rowGroup is a range of a block's rows, with one chunk for each Parquet column.
-type rowGroup struct {
-	firstRow int
-	numRows  int
-	metadata *format.RowGroup
-	chunks   []parquet.ColumnChunk
-}
-
-// chunk returns the column chunk at a Parquet leaf index. parquet-go has checked that the column chunk exists.
-func (g rowGroup) chunk(column *table.Column, leaf int) chunk {
-	stored := g.chunks[leaf].(*parquet.FileColumnChunk)
-	return chunk{
-		FileColumnChunk: stored,
-		metadata:        &g.metadata.Columns[leaf].MetaData,
-		nullability:     newNullability(stored.Node().(*parquet.Column), column),
-	}
-}
-
-// chunk is the pages of one Parquet column in one row group.
-type chunk struct {
-	*parquet.FileColumnChunk
-	metadata    *format.ColumnMetaData
-	nullability nullability
-}
-
-func (c chunk) isAllNull() bool {
-	return c.NumValues() > 0 && c.NullCount() == c.NumValues()
-}
-
-func (c chunk) hasDictionary() bool {
-	return c.metadata.DictionaryPageOffset != 0
-}
-
-// isFullyIndexed reports whether the footer says that every value of the column chunk is in the dictionary.
-func (c chunk) isFullyIndexed() bool {
-	for _, stats := range c.metadata.EncodingStats {
-		//nolint:staticcheck // Other engines still write the deprecated encoding.
-		isIndexed := stats.Encoding == format.RLEDictionary || stats.Encoding == format.PlainDictionary
-		if stats.PageType != format.DictionaryPage && !isIndexed {
-			return false
-		}
-	}
-	return len(c.metadata.EncodingStats) > 0
-}
-
 // cursor moves forward through a Parquet column chunk, and decodes only the pages with a row that it is asked for. It
 // checks each page when it decodes it, so that access to the values cannot panic.
 //
@@ -74,11 +29,13 @@ func (c chunk) isFullyIndexed() bool {
 // and the cursor reduces it to 1 or 0. The repetition level is 0 where a row begins, and 1 for a map's further entries.
 // The schema check rules out deeper nesting.
 type cursor struct {
-	src   *source
-	group rowGroup
-	chunk chunk
+	src    *source
+	group  rowGroup
+	column *table.Column
+	leaf   int
 
-	// pages and offsets are set by cursor.open. offsets is nil if the file lacks a page index.
+	// These fields are set by cursor.open. offsets is nil if the file lacks a page index.
+	chunk   *chunk
 	pages   *parquet.FilePages
 	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts the values and NULLs that are left to read in a column chunk without a page index.
@@ -106,8 +63,7 @@ type cursor struct {
 }
 
 func newCursor(src *source, group rowGroup, column *table.Column, leaf int) *cursor {
-	chunk := group.chunk(column, leaf)
-	return &cursor{src: src, group: group, chunk: chunk, endRow: group.firstRow, row: group.firstRow - 1}
+	return &cursor{src: src, group: group, column: column, leaf: leaf, endRow: group.firstRow, row: group.firstRow - 1}
 }
 
 func (c *cursor) close() {
@@ -189,8 +145,8 @@ func (c *cursor) vectorIndex(value int) int {
 // loadDictionary decodes the dictionary into c.vector, if the dictionary covers the whole column chunk. Call it before
 // any other method.
 func (c *cursor) loadDictionary() (isComplete bool, err error) {
-	if !c.chunk.isFullyIndexed() {
-		return false, nil
+	if err := c.src.decode(c.open); err != nil || !c.chunk.isFullyIndexed() {
+		return false, err
 	}
 	err = c.advance(c.group.firstRow)
 	return c.isIndexed, err
@@ -224,9 +180,12 @@ func (c *cursor) advance(row int) error {
 	})
 }
 
-func (c *cursor) open() error {
+func (c *cursor) open() (err error) {
 	if c.pages != nil {
 		return nil
+	}
+	if c.chunk, err = c.src.block.openChunk(c.group, c.column, c.leaf); err != nil {
+		return err
 	}
 	offsets, err := c.chunk.OffsetIndexFrom(c.src)
 	if err != nil && !errors.Is(err, parquet.ErrMissingOffsetIndex) {
@@ -342,7 +301,7 @@ func (c *cursor) loadValues() (err error) {
 	dictionary := c.page.Dictionary()
 	c.isIndexed = dictionary != nil
 	if !c.isIndexed {
-		c.vector, err = newVector(data, numValues, c.chunk.nullability.column)
+		c.vector, err = newVector(data, numValues, c.column)
 		return err
 	}
 
@@ -360,7 +319,7 @@ func (c *cursor) loadValues() (err error) {
 func (c *cursor) useDictionary(dictionary parquet.Dictionary) (err error) {
 	if dictionary != c.dictionary {
 		c.dictionary = dictionary
-		c.dictionaryVector, err = newVector(dictionary.Page().Data(), dictionary.Len(), c.chunk.nullability.column)
+		c.dictionaryVector, err = newVector(dictionary.Page().Data(), dictionary.Len(), c.column)
 	}
 	c.vector = c.dictionaryVector
 	return err

@@ -168,8 +168,7 @@ func (b *Block) FlushIDs() ([]FlushID, error) {
 
 // flushList returns the footer's list of flushed blocks, which is empty unless the block is merged.
 func (b *Block) flushList() string {
-	list, _ := b.file.Lookup(flushesProperty)
-	return list
+	return b.properties[flushesProperty]
 }
 
 // Superseded returns those of the names whose rows are all in a merged block among the names. These are the inputs of
@@ -242,14 +241,14 @@ type Size struct {
 func (b *Block) Size() Size {
 	size := Size{Rows: b.numRows, Bytes: b.size}
 	for _, group := range b.rowGroups {
-		size.RawBytes += max(group.metadata.TotalByteSize, 0)
+		size.RawBytes += max(group.rawBytes, 0)
 	}
 	return size
 }
 
 // HasUnknownColumns reports whether a rewrite would drop columns, such as those of a newer Sidenote.
 func (b *Block) HasUnknownColumns() bool {
-	return len(b.file.Root().Columns()) > len(b.layout)
+	return b.schema.hasUnknownColumns
 }
 
 // concatenation is a [rowset.RowSet] with the rows of several sets, one set after the other.

@@ -38,9 +38,9 @@ func (b *Block) lacksDefaults(column *table.Column) bool {
 	if !column.HasDefault {
 		return false
 	}
-	leaves := b.layout[column]
+	leaves := b.schema.layout[column]
 	return leaves != nil && slices.ContainsFunc(b.rowGroups, func(group rowGroup) bool {
-		return group.chunk(column, leaves[0]).NullCount() > 0
+		return group.chunks[leaves[0]].numNulls > 0
 	})
 }
 

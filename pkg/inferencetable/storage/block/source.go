@@ -100,7 +100,7 @@ func (s *source) readPart(buffer []byte, offset int64, part objstore.Range) erro
 }
 
 // decode calls run, and replaces its panics and errors with errors that never quote the file. run must only call
-// parquet-go, or other code's bugs would be reported as corruption.
+// parquet-go or a thriftScanner, or other code's bugs would be reported as corruption.
 func (s *source) decode(run func() error) (err error) {
 	if err := s.ctx.Err(); err != nil {
 		return err

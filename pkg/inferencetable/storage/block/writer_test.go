@@ -215,7 +215,7 @@ func TestLongFileIsWrittenInParts(t *testing.T) {
 
 			b, _ := openBytes(t, file.Bytes())
 			assertRows(t, readAll(t, b), rowset.Rows{x, x, x})
-			if report, _ := b.file.Lookup(ReportProperty); report != "report" {
+			if report := b.properties[ReportProperty]; report != "report" {
 				t.Errorf("got report %q", report)
 			}
 		})
@@ -257,7 +257,7 @@ func TestWriteSortsByConversation(t *testing.T) {
 	assertRows(t, readAll(t, b), rowset.Rows{
 		row(1, "z"), row(9, "z"), row(2, ""), row(3, "a"), row(8, "a"), row(3, "b"), row(4, "b"), row(5, ""),
 	})
-	if version, _ := b.file.Lookup(versionProperty); version != "1" {
+	if version := b.properties[versionProperty]; version != "1" {
 		t.Errorf("got format version %q, want 1", version)
 	}
 	// An erasure writes from a block.

@@ -61,6 +61,15 @@ func (r *scoredRows) ReadNumbers(ctx context.Context, column *table.Column, rows
 	return rowset.ReadNumbers(ctx, r.RowSet, column, rows, into)
 }
 
+func (r *scoredRows) ScanRuns(
+	ctx context.Context, column *table.Column, key string, rows rowset.Selection, visit func(*rowset.Run),
+) error {
+	if column == table.ScoresColumn {
+		return rowset.ScanSingleRuns(ctx, r, column, key, rows, visit)
+	}
+	return rowset.ScanRuns(ctx, r.RowSet, column, key, rows, visit)
+}
+
 func (r *scoredRows) Match(
 	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
 ) (rowset.Selection, error) {

@@ -52,7 +52,7 @@ type partialGroup struct {
 	isOther bool
 	// totals holds the group's counts, sums and histograms. It is nil until the first row is counted.
 	totals *table.Group
-	// index is the group's position in aggregateScan.counted. It is set together with totals.
+	// index tells the groups of a scan apart. Once totals is set, it is the position in aggregateScan.counted.
 	index int
 }
 
@@ -108,7 +108,7 @@ func (p *Partial) lookup(key groupKey) *partialGroup {
 	if p.cutoff != nil && key.values >= *p.cutoff {
 		return p.other(key.start)
 	}
-	group := &partialGroup{groupKey: key}
+	group := &partialGroup{groupKey: key, index: p.size}
 	p.groups[key] = group
 	p.size += key.size()
 	return group

@@ -8,6 +8,7 @@ package hop
 import (
 	"context"
 	"hash/maphash"
+	"math/bits"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
@@ -46,8 +47,11 @@ func EstimateIDSetBytes(rows int) int {
 func ScanIDs(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*IDSet, error) {
 	origins := make([]uint64, len(rows))
 	for name, seed := range originSeeds {
-		err := rowset.ScanIndexed(ctx, set, table.MustColumn(name), rows, func(i int, value table.Value) {
-			origins[i] ^= maphash.String(seed, value.Text)
+		err := rowset.ScanRuns(ctx, set, table.MustColumn(name), "", rows, func(run *rowset.Run) {
+			hash := maphash.String(seed, run.Value.Text)
+			for i := run.First; i < run.End; i++ {
+				origins[i] ^= hash
+			}
 		})
 		if err != nil {
 			return nil, err
@@ -77,10 +81,29 @@ func (s *IDSet) SizeBytes() int {
 
 // IsShared reports whether two origins have an ID in common.
 func (s *IDSet) IsShared() bool {
-	// The IDs are hashes already, so they can index a table with linear probing.
-	slots := make([]idEntry, s.size*3/2+1)
+	// Most IDs are unique. Bitmaps rule those out first, because they are small enough for the CPU's cache.
+	const idsPerWord = 4
+	type word struct{ seen, repeated uint64 }
+	words := make([]word, 1<<bits.Len(uint(s.size/idsPerWord/2)))
+	locate := func(id uint64) (*word, uint64) { return &words[id>>6&uint64(len(words)-1)], 1 << (id % 64) }
+	repeats := 0
 	for _, part := range s.parts {
 		for _, entry := range part {
+			w, bit := locate(entry.id)
+			repeats += bits.OnesCount64(w.seen & bit)
+			w.repeated |= w.seen & bit
+			w.seen |= bit
+		}
+	}
+
+	// The IDs are hashes already, so they can index a table with linear probing. A repeated bit has at most twice as many
+	// IDs as repeats.
+	slots := make([]idEntry, min(2*repeats, s.size)*3/2+1)
+	for _, part := range s.parts {
+		for _, entry := range part {
+			if w, bit := locate(entry.id); w.repeated&bit == 0 {
+				continue
+			}
 			i := entry.id % uint64(len(slots))
 			for slots[i].id != 0 && slots[i].id != entry.id {
 				i = (i + 1) % uint64(len(slots))

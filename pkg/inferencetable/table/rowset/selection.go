@@ -24,8 +24,11 @@ func AllRows(set RowSet) Selection {
 	return rows
 }
 
-// Without returns the rows that are not in other.
+// Without returns the rows that are not in other. The result can share the memory of s.
 func (s Selection) Without(other Selection) Selection {
+	if len(other) == 0 {
+		return slices.Clip(s)
+	}
 	remaining := make(Selection, 0, max(len(s)-len(other), 0))
 	for _, row := range s {
 		for len(other) > 0 && other[0] < row {
