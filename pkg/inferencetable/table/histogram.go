@@ -90,14 +90,28 @@ func (h *Histogram) Merge(other Histogram) {
 		*h = slices.Clone(other)
 		return
 	}
-	i := 0
+	// Add to the buckets that exist, and then insert the others from the end, so that no bucket moves twice.
+	merged, missing, i := *h, 0, 0
 	for _, bucket := range other {
-		for i < len(*h) && (*h)[i].Min < bucket.Min {
+		for i < len(merged) && merged[i].Min < bucket.Min {
 			i++
 		}
-		if i == len(*h) || (*h)[i].Min > bucket.Min {
-			*h = slices.Insert(*h, i, Bucket{Min: bucket.Min})
+		if i < len(merged) && merged[i].Min == bucket.Min {
+			merged[i].Count = addSaturating(merged[i].Count, bucket.Count)
+		} else {
+			missing++
 		}
-		(*h)[i].Count = addSaturating((*h)[i].Count, bucket.Count)
 	}
+	i = len(merged) - 1
+	merged = slices.Grow(merged, missing)[:len(merged)+missing]
+	for j := len(other) - 1; missing > 0; j-- {
+		for ; i >= 0 && merged[i].Min > other[j].Min; i-- {
+			merged[i+missing] = merged[i]
+		}
+		if i < 0 || merged[i].Min < other[j].Min {
+			merged[i+missing] = other[j]
+			missing--
+		}
+	}
+	*h = merged
 }

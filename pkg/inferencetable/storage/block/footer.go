@@ -60,7 +60,7 @@ func scanFooter(encoded []byte) (result footer, err error) {
 		switch f {
 		case thriftField{2, thrift.LIST}:
 			start := s.offset
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 			result.schema = encoded[start:s.offset]
 		case thriftField{4, thrift.LIST}:
 			count, _ := s.list()
@@ -74,7 +74,7 @@ func scanFooter(encoded []byte) (result footer, err error) {
 				result.properties[key] = value
 			}
 		default:
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 	if s.offset != len(encoded) || result.rowGroups == nil {
@@ -91,7 +91,7 @@ func scanProperty(s *thriftScanner) (key, value string) {
 		case thriftField{2, thrift.BINARY}:
 			value = string(s.bytes())
 		default:
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 	return key, value
@@ -112,7 +112,7 @@ func scanRowGroup(s *thriftScanner) rowGroup {
 		case thriftField{3, thrift.I64}:
 			group.numRows = int(s.int())
 		default:
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 	return group
@@ -124,7 +124,7 @@ func (c *chunkOutline) scan(s *thriftScanner) {
 		if f == (thriftField{3, thrift.STRUCT}) {
 			c.scanMetadata(s)
 		} else {
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 	c.encoded = s.data[start:s.offset]
@@ -144,7 +144,7 @@ func (c *chunkOutline) scanMetadata(s *thriftScanner) {
 		case thriftField{12, thrift.STRUCT}:
 			c.scanStatistics(s)
 		default:
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (c *chunkOutline) scanStatistics(s *thriftScanner) {
 		case thriftField{8, thrift.TRUE}:
 			isLowestExact = true
 		default:
-			s.skip(f.kind, 0)
+			s.skip(f.kind)
 		}
 	}
 	if hasNoNulls && isHighestExact && isLowestExact && bytes.Equal(lowest, highest) {

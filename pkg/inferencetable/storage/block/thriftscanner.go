@@ -80,35 +80,61 @@ func (s *thriftScanner) list() (length int, kind thrift.Type) {
 	return length, thrift.Type(header & 0xf)
 }
 
-// skip passes the value of a field, which is nested in depth others that are skipped too.
-func (s *thriftScanner) skip(kind thrift.Type, depth int) {
+// skip passes the value of a field.
+func (s *thriftScanner) skip(kind thrift.Type) {
+	s.offset = skipValue(s.data, s.offset, kind, 0)
+}
+
+// skipValue returns the offset after a value that is nested in depth others. Most of a footer passes through it, so it
+// handles the common kinds of fields without a call.
+func skipValue(data []byte, offset int, kind thrift.Type, depth int) int {
 	const maxDepth = 64
+	if depth > maxDepth {
+		panic(errCorrupt)
+	}
+	s := thriftScanner{data, offset}
 	switch kind {
 	case thrift.TRUE, thrift.FALSE: // The field's header has the value.
+		return offset
 	case thrift.I8:
-		s.offset++
+		return offset + 1
 	case thrift.I16, thrift.I32, thrift.I64:
-		s.uint()
+		return skipVarint(data, offset)
 	case thrift.DOUBLE:
-		s.offset += 8
+		return offset + 8
 	case thrift.BINARY:
 		s.bytes()
+		return s.offset
 	case thrift.LIST, thrift.SET:
 		length, element := s.list()
 		if element == thrift.TRUE || element == thrift.FALSE {
-			element = thrift.I8
+			return s.offset + length
 		}
-		for ; length > 0 && depth < maxDepth; length-- {
-			s.skip(element, depth+1)
+		for offset = s.offset; length > 0; length-- {
+			offset = skipValue(data, offset, element, depth+1)
 		}
+		return offset
 	case thrift.STRUCT:
-		for f := (thriftField{}); depth < maxDepth && s.next(&f); {
-			s.skip(f.kind, depth+1)
+		for data[offset] != byte(thrift.STOP) {
+			header := data[offset]
+			if offset++; header>>4 == 0 {
+				offset = skipVarint(data, offset) // The field's ID.
+			}
+			if kind := thrift.Type(header & 0xf); kind == thrift.I32 || kind == thrift.I64 {
+				offset = skipVarint(data, offset)
+			} else {
+				offset = skipValue(data, offset, kind, depth+1)
+			}
 		}
+		return offset + 1
 	default: // Parquet uses neither Thrift's maps nor its UUIDs.
 		panic(errCorrupt)
 	}
-	if depth >= maxDepth {
-		panic(errCorrupt)
+}
+
+func skipVarint(data []byte, offset int) int {
+	for data[offset] >= 0x80 {
+		offset++
 	}
+	return offset + 1
 }

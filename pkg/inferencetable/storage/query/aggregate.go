@@ -77,7 +77,7 @@ func (a aggregation[T]) run(
 	totalBytes := 0
 	// The total's memory stays reserved after run returns, because the caller uses the total until its request ends.
 	memory := membudget.NewScope(ctx)
-	for _, window := range windows {
+	for i, window := range windows {
 		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
 			// Allow half of the free memory, because the result of this window of days exists twice while it is merged into
 			// the total.
@@ -92,7 +92,11 @@ func (a aggregation[T]) run(
 		if err := memory.ReserveAtLeast(ctx, int64(totalBytes+2*result.SizeBytes())); err != nil {
 			return total, nil, err
 		}
-		total.Merge(result)
+		if i == 0 {
+			total = result
+		} else {
+			total.Merge(result)
+		}
 		totalBytes = total.SizeBytes()
 	}
 	return total, planner.unreadable.take(), nil
@@ -171,7 +175,7 @@ func (a aggregation[T]) withResult(
 		return err
 	}
 	defer release()
-	rows, err := matcher.Select(ctx, set, rowset.AllRows(set))
+	rows, err := matcher.Select(ctx, set, rowset.SharedAllRows(set))
 	if err != nil {
 		return err
 	}

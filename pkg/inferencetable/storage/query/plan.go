@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -180,13 +181,16 @@ func mapPartitions[T any](
 // inParallel runs count tasks, and starts them in order. It returns the first error, after all of them have ended.
 func inParallel(ctx context.Context, count, limit int, task func(ctx context.Context, i int) error) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(limit)
-	for i := range count {
-		group.Go(func() error {
-			if err := ctx.Err(); err != nil {
-				return err
+	// Each goroutine runs many tasks, because growing a new stack would take a tenth of the scan of a small file.
+	var started atomic.Int64
+	for range min(count, limit) {
+		group.Go(func() (err error) {
+			for i := int(started.Add(1)) - 1; i < count && err == nil; i = int(started.Add(1)) - 1 {
+				if err = ctx.Err(); err == nil {
+					err = task(ctx, i)
+				}
 			}
-			return task(ctx, i)
+			return err
 		})
 	}
 	return group.Wait()

@@ -26,57 +26,84 @@ var (
 
 // IDSet answers [table.AggregateQuery.ChecksIDs]. It holds the IDs that could link some rows, each with its origin.
 type IDSet struct {
-	parts [][]idEntry
-	// size is the capacity of all parts.
-	size int
+	parts []idPart
+	// count is the number of IDs, and bytes is the memory of all parts.
+	count, bytes int
 }
 
-// idEntry holds hashes. If those of two IDs collide, the IDs look shared, which only costs the full search.
-type idEntry struct {
-	id, origin uint64
+// idPart holds hashes. If those of two IDs collide, the IDs look shared, which only costs the full search.
+type idPart struct {
+	ids []uint64
+	// origins has the origin of each ID. It is nil if all have the same, as in most files, which is then origin.
+	origins []uint64
+	origin  uint64
 }
 
-const idEntryBytes = 16
+const hashBytes = 8
 
 // EstimateIDSetBytes returns the memory that [ScanIDs] needs for a number of rows.
 func EstimateIDSetBytes(rows int) int {
-	return rows * idEntryBytes * (len(idColumns) + 1)
+	return rows * 2 * hashBytes * (len(idColumns) + 1)
 }
 
 // ScanIDs returns the IDs of some rows.
 func ScanIDs(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*IDSet, error) {
-	origins := make([]uint64, len(rows))
-	for name, seed := range originSeeds {
-		err := rowset.ScanRuns(ctx, set, table.MustColumn(name), "", rows, func(run *rowset.Run) {
-			hash := maphash.String(seed, run.Value.Text)
-			for i := run.First; i < run.End; i++ {
-				origins[i] ^= hash
+	common, differences, err := scanOrigins(ctx, set, rows)
+	if err != nil {
+		return nil, err
+	}
+	part := idPart{ids: make([]uint64, 0, len(rows)), origin: common}
+	if differences != nil {
+		part.origins = make([]uint64, 0, len(rows))
+	}
+	for _, name := range idColumns {
+		err := rowset.ScanIndexed(ctx, set, table.MustColumn(name), rows, func(i int, value table.Value) {
+			part.ids = append(part.ids, maphash.String(idSeed, value.Text))
+			if differences != nil {
+				part.origins = append(part.origins, common^differences[i])
 			}
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	entries := make([]idEntry, 0, len(rows))
-	for _, name := range idColumns {
-		err := rowset.ScanIndexed(ctx, set, table.MustColumn(name), rows, func(i int, value table.Value) {
-			entries = append(entries, idEntry{id: maphash.String(idSeed, value.Text), origin: origins[i]})
+	bytes := (cap(part.ids) + cap(part.origins)) * hashBytes
+	return &IDSet{parts: []idPart{part}, count: len(part.ids), bytes: bytes}, nil
+}
+
+// scanOrigins hashes the origins. That of rows[i] is common XOR differences[i], or common if differences is nil.
+func scanOrigins(
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (common uint64, differences []uint64, err error) {
+	for name, seed := range originSeeds {
+		err := rowset.ScanRuns(ctx, set, table.MustColumn(name), "", rows, func(run *rowset.Run) {
+			hash := maphash.String(seed, run.Value.Text)
+			if run.End-run.First == len(rows) {
+				common ^= hash
+				return
+			}
+			if differences == nil {
+				differences = make([]uint64, len(rows))
+			}
+			for i := run.First; i < run.End; i++ {
+				differences[i] ^= hash
+			}
 		})
 		if err != nil {
-			return nil, err
+			return 0, nil, err
 		}
 	}
-	return &IDSet{parts: [][]idEntry{entries}, size: cap(entries)}, nil
+	return common, differences, nil
 }
 
 // Merge adds the IDs of other rows, and shares their memory.
 func (s *IDSet) Merge(other *IDSet) {
-	s.parts, s.size = append(s.parts, other.parts...), s.size+other.size
+	s.parts, s.count, s.bytes = append(s.parts, other.parts...), s.count+other.count, s.bytes+other.bytes
 }
 
 // SizeBytes returns the memory of the set.
 func (s *IDSet) SizeBytes() int {
-	return s.size * idEntryBytes
+	return s.bytes
 }
 
 // IsShared reports whether two origins have an ID in common.
@@ -84,12 +111,12 @@ func (s *IDSet) IsShared() bool {
 	// Most IDs are unique. Bitmaps rule those out first, because they are small enough for the CPU's cache.
 	const idsPerWord = 4
 	type word struct{ seen, repeated uint64 }
-	words := make([]word, 1<<bits.Len(uint(s.size/idsPerWord/2)))
+	words := make([]word, 1<<bits.Len(uint(s.count/idsPerWord/2)))
 	locate := func(id uint64) (*word, uint64) { return &words[id>>6&uint64(len(words)-1)], 1 << (id % 64) }
 	repeats := 0
 	for _, part := range s.parts {
-		for _, entry := range part {
-			w, bit := locate(entry.id)
+		for _, id := range part.ids {
+			w, bit := locate(id)
 			repeats += bits.OnesCount64(w.seen & bit)
 			w.repeated |= w.seen & bit
 			w.seen |= bit
@@ -98,20 +125,25 @@ func (s *IDSet) IsShared() bool {
 
 	// The IDs are hashes already, so they can index a table with linear probing. A repeated bit has at most twice as many
 	// IDs as repeats.
-	slots := make([]idEntry, min(2*repeats, s.size)*3/2+1)
+	type entry struct{ id, origin uint64 }
+	slots := make([]entry, min(2*repeats, s.count)*3/2+1)
 	for _, part := range s.parts {
-		for _, entry := range part {
-			if w, bit := locate(entry.id); w.repeated&bit == 0 {
+		for n, id := range part.ids {
+			if w, bit := locate(id); w.repeated&bit == 0 {
 				continue
 			}
-			i := entry.id % uint64(len(slots))
-			for slots[i].id != 0 && slots[i].id != entry.id {
+			next := entry{id, part.origin}
+			if part.origins != nil {
+				next.origin = part.origins[n]
+			}
+			i := id % uint64(len(slots))
+			for slots[i].id != 0 && slots[i].id != id {
 				i = (i + 1) % uint64(len(slots))
 			}
-			if slots[i].id != 0 && slots[i] != entry {
+			if slots[i].id != 0 && slots[i] != next {
 				return true
 			}
-			slots[i] = entry
+			slots[i] = next
 		}
 	}
 	return false

@@ -8,6 +8,7 @@ package rowset
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
@@ -17,11 +18,27 @@ type Selection []int
 
 // AllRows selects every row of a set.
 func AllRows(set RowSet) Selection {
-	rows := make(Selection, set.NumRows())
+	return firstRows(set.NumRows())
+}
+
+func firstRows(count int) Selection {
+	rows := make(Selection, count)
 	for i := range rows {
 		rows[i] = i
 	}
 	return rows
+}
+
+const maxSharedRows = 1 << 17
+
+var sharedRows = sync.OnceValue(func() Selection { return firstRows(maxSharedRows) })
+
+// SharedAllRows is [AllRows] for a caller that does not modify the result. It saves the memory for most sets.
+func SharedAllRows(set RowSet) Selection {
+	if count := set.NumRows(); count <= maxSharedRows {
+		return sharedRows()[:count:count]
+	}
+	return AllRows(set)
 }
 
 // Without returns the rows that are not in other. The result can share the memory of s.
