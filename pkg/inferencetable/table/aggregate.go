@@ -184,12 +184,6 @@ func (g *Group) Add(other Group) {
 	}
 }
 
-// AddExchange counts one exchange, and changes neither the sums nor the histograms.
-func (g *Group) AddExchange(weight int64) {
-	g.Exchanges++
-	g.Weight = addSaturating(g.Weight, weight)
-}
-
 // Add adds another sum.
 func (s *Sum) Add(other Sum) {
 	s.Total = addSaturating(s.Total, other.Total)

@@ -10,6 +10,7 @@ import (
 	"context"
 	"hash/maphash"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -59,6 +60,25 @@ func (r *reportBuilder) repeat(
 	next.scores, next.omittedScores, next.hops = r.scores, r.omittedScores, r.hops
 	next.readsEmptyBodiesApart, next.keptRows = r.hasEmptyBodies, keptRows
 	return next, next.addPeriods(ctx, querier)
+}
+
+// repeatQuerier answers a repeat of the latest aggregation from memory. Another pass often needs the same groups, and
+// those of many users are too large for the table's cache.
+type repeatQuerier struct {
+	table.Querier
+	query  *table.AggregateQuery
+	result table.Aggregation
+}
+
+func (q *repeatQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (_ table.Aggregation, err error) {
+	if reflect.DeepEqual(q.query, &query) {
+		return q.result, nil
+	}
+	q.query, q.result = nil, table.Aggregation{}
+	if q.result, err = q.Querier.Aggregate(ctx, query); err == nil {
+		q.query = &query
+	}
+	return q.result, err
 }
 
 // withHopFields returns the fields to group by, so that no row sums two hops of one request. Leaving one hop out instead

@@ -244,7 +244,8 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		r.scores = r.scores[:maxScores]
 	}
 
-	if err := r.addPeriods(ctx, querier); err != nil {
+	passes := &repeatQuerier{Querier: querier}
+	if err := r.addPeriods(ctx, passes); err != nil {
 		return nil, err
 	}
 	if !r.IgnoresHops {
@@ -252,7 +253,7 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 			return nil, err
 		}
 	}
-	if r, err = r.refine(ctx, querier); err != nil {
+	if r, err = r.refine(ctx, passes); err != nil {
 		return nil, err
 	}
 	slices.SortFunc(r.Rows, func(a, b Row) int {

@@ -79,7 +79,11 @@ func (b *Block) ScanRuns(
 			}
 			return nil
 		}
-		err := reader.scanRuns(key, selected, first, firstCode, visit)
+		scan := reader.scanRuns
+		if column.Type == table.TypeMap {
+			scan = reader.scanEntryRuns
+		}
+		err := scan(&runScan{key: key, rows: selected, first: first, firstCode: firstCode, visit: visit})
 		firstCode += max(reader.values.dictionaryVector.length, numBooleans)
 		return err
 	})
@@ -87,39 +91,76 @@ func (b *Block) ScanRuns(
 
 const numBooleans = 2
 
-// scanRuns implements [rowset.ScanRuns] for one row group. first is the index of rows[0] in the whole selection, and
-// firstCode is the code of the first entry in the dictionary.
-func (r *columnReader) scanRuns(key string, rows rowset.Selection, first, firstCode int, visit func(*rowset.Run)) error {
+// runScan is the part of [rowset.ScanRuns] that concerns one row group.
+type runScan struct {
+	key  string
+	rows rowset.Selection
+	// first is the index of rows[0] in the whole selection, and firstCode is the code of the dictionary's first entry.
+	first, firstCode int
+	run              rowset.Run
+	visit            func(*rowset.Run)
+}
+
+// code returns the [rowset.Run.Code] of a value, by its index in the decoded page or dictionary.
+func (r *columnReader) code(firstCode, index int) int {
+	switch {
+	case r.column.Type == table.TypeBool:
+		return firstCode + int(r.values.vector.bit(index))
+	case r.values.isIndexed:
+		return firstCode + index
+	default:
+		return rowset.NoCode
+	}
+}
+
+func (r *columnReader) scanRuns(s *runScan) error {
+	values, rows := r.values, s.rows
+	for first, end := 0, 0; first < len(rows); first = end {
+		if err := values.seek(rows[first]); err != nil {
+			return err
+		}
+		end++
+		index, isSet := values.valueIn(rows[first])
+		if !isSet {
+			continue
+		}
+		code := r.code(s.firstCode, index)
+		for ; code != rowset.NoCode && end < len(rows) && rows[end] < values.endRow; end++ {
+			if next, isSet := values.valueIn(rows[end]); !isSet || r.code(s.firstCode, next) != code {
+				break
+			}
+		}
+		s.run.First, s.run.End, s.run.Code, s.run.Value = s.first+first, s.first+end, code, r.value(position{value: index})
+		s.visit(&s.run)
+	}
+	return nil
+}
+
+func (r *columnReader) scanEntryRuns(s *runScan) error {
 	// A run with a code is visited once it has ended. That is safe, because a dictionary outlives the pages.
-	run := rowset.Run{Code: rowset.NoCode}
+	run, i := &s.run, 0
+	run.Code = rowset.NoCode
 	flush := func() {
 		if run.Code != rowset.NoCode {
-			visit(&run)
+			s.visit(run)
 		}
 	}
-	i := 0
-	err := r.each(rows, func(row int, at position) {
-		for rows[i] < row {
+	err := r.eachEntry(s.rows, func(row int, at position) {
+		for s.rows[i] < row {
 			i++
 		}
-		if r.keys != nil && (first+i < run.End || r.keys.vector.text(at.key) != key) {
+		if s.first+i < run.End || r.keys.vector.text(at.key) != s.key {
 			return
 		}
-		code := rowset.NoCode
-		if r.column.Type == table.TypeBool {
-			code = firstCode + int(r.values.vector.bit(at.value))
-		} else if r.values.isIndexed {
-			code = firstCode + at.value
-		}
-		if code == run.Code && code != rowset.NoCode && run.End == first+i {
+		code := r.code(s.firstCode, at.value)
+		if code == run.Code && code != rowset.NoCode && run.End == s.first+i {
 			run.End++
 			return
 		}
 		flush()
-		run = rowset.Run{First: first + i, End: first + i + 1, Code: code, Value: r.value(at)}
-		run.Value.Key = key // The keys may have no dictionary.
-		if code == rowset.NoCode {
-			visit(&run)
+		value := table.Value{Key: s.key, Text: r.values.vector.text(at.value)}
+		if *run = (rowset.Run{First: s.first + i, End: s.first + i + 1, Code: code, Value: value}); code == rowset.NoCode {
+			s.visit(run)
 		}
 	})
 	if err == nil {

@@ -33,13 +33,16 @@ func (s *aggregateScan) count(ctx context.Context) error {
 	}
 	s.partial.trim()
 	s.sortByGroup()
+	times, weights := s.numbers, s.weights
 	for n, group := range s.counted {
 		var last int64
+		var weight table.Sum
 		for _, i := range s.rowsOf(n) {
-			s.weights[i] = max(s.weights[i], 1)
-			group.totals.AddExchange(s.weights[i])
-			last = max(last, s.numbers[i])
+			weights[i] = max(weights[i], 1)
+			weight.Add(table.Sum{Total: weights[i]})
+			last = max(last, times[i])
 		}
+		group.totals.Exchanges, group.totals.Weight = len(s.rowsOf(n)), weight.Total
 		if len(s.steps) > 0 {
 			group.totals.Last = table.Timestamp(last / second * second)
 		}
@@ -68,9 +71,10 @@ func (s *aggregateScan) sortByGroup() {
 	for n, count := range s.ends {
 		s.ends[n], start = start, start+count
 	}
+	order, ends := s.order, s.ends
 	for i, group := range s.groups {
-		s.order[s.ends[group.index]] = int32(i)
-		s.ends[group.index]++
+		order[ends[group.index]] = int32(i)
+		ends[group.index]++
 	}
 }
 

@@ -119,7 +119,8 @@ func (s *aggregateScan) beginSplit() {
 func (s *aggregateScan) split(first, end, code int, find func(parent *partialGroup) *partialGroup) {
 	const prime = 97
 	var parent, child *partialGroup
-	for i, group := range s.groups[first:end] {
+	groups := s.groups[first:end]
+	for i, group := range groups {
 		if group != parent {
 			cached := &s.subgroups[(group.index*prime+code)&(len(s.subgroups)-1)]
 			if cached.parent != group || cached.code != code {
@@ -127,7 +128,7 @@ func (s *aggregateScan) split(first, end, code int, find func(parent *partialGro
 			}
 			parent, child = group, cached.child
 		}
-		s.groups[first+i] = child
+		groups[i] = child
 	}
 }
 

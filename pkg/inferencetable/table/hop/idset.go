@@ -31,69 +31,82 @@ type IDSet struct {
 	count, bytes int
 }
 
-// idPart holds hashes. If those of two IDs collide, the IDs look shared, which only costs the full search.
+// idPart holds the hashes of one column. If those of two IDs collide, the IDs look shared, which only costs the full
+// search.
 type idPart struct {
-	ids []uint64
-	// origins has the origin of each ID. It is nil if all have the same, as in most files, which is then origin.
-	origins []uint64
-	origin  uint64
+	// ids has an element for each row, which is 0 for NULL.
+	ids     []uint64
+	origins originHashes
+}
+
+// originHashes holds the hash of each row's origin, which is common XOR the row's difference.
+type originHashes struct {
+	common uint64
+	// differences is nil if all rows have the same origin, as in most files.
+	differences []uint64
+}
+
+func (o originHashes) at(i int) uint64 {
+	if o.differences == nil {
+		return o.common
+	}
+	return o.common ^ o.differences[i]
 }
 
 const hashBytes = 8
 
 // EstimateIDSetBytes returns the memory that [ScanIDs] needs for a number of rows.
 func EstimateIDSetBytes(rows int) int {
-	return rows * 2 * hashBytes * (len(idColumns) + 1)
+	return rows * hashBytes * (len(idColumns) + 1)
 }
 
 // ScanIDs returns the IDs of some rows.
 func ScanIDs(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*IDSet, error) {
-	common, differences, err := scanOrigins(ctx, set, rows)
+	origins, err := scanOrigins(ctx, set, rows)
 	if err != nil {
 		return nil, err
 	}
-	part := idPart{ids: make([]uint64, 0, len(rows)), origin: common}
-	if differences != nil {
-		part.origins = make([]uint64, 0, len(rows))
-	}
+	result := &IDSet{bytes: len(origins.differences) * hashBytes}
 	for _, name := range idColumns {
+		var ids []uint64
 		err := rowset.ScanIndexed(ctx, set, table.MustColumn(name), rows, func(i int, value table.Value) {
-			part.ids = append(part.ids, maphash.String(idSeed, value.Text))
-			if differences != nil {
-				part.origins = append(part.origins, common^differences[i])
+			if ids == nil {
+				ids = make([]uint64, len(rows))
 			}
+			ids[i] = max(maphash.String(idSeed, value.Text), 1)
+			result.count++
 		})
 		if err != nil {
 			return nil, err
 		}
+		if ids != nil {
+			result.parts = append(result.parts, idPart{ids: ids, origins: origins})
+			result.bytes += len(ids) * hashBytes
+		}
 	}
-	bytes := (cap(part.ids) + cap(part.origins)) * hashBytes
-	return &IDSet{parts: []idPart{part}, count: len(part.ids), bytes: bytes}, nil
+	return result, nil
 }
 
-// scanOrigins hashes the origins. That of rows[i] is common XOR differences[i], or common if differences is nil.
-func scanOrigins(
-	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
-) (common uint64, differences []uint64, err error) {
+func scanOrigins(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (o originHashes, err error) {
 	for name, seed := range originSeeds {
 		err := rowset.ScanRuns(ctx, set, table.MustColumn(name), "", rows, func(run *rowset.Run) {
 			hash := maphash.String(seed, run.Value.Text)
 			if run.End-run.First == len(rows) {
-				common ^= hash
+				o.common ^= hash
 				return
 			}
-			if differences == nil {
-				differences = make([]uint64, len(rows))
+			if o.differences == nil {
+				o.differences = make([]uint64, len(rows))
 			}
 			for i := run.First; i < run.End; i++ {
-				differences[i] ^= hash
+				o.differences[i] ^= hash
 			}
 		})
 		if err != nil {
-			return 0, nil, err
+			return o, err
 		}
 	}
-	return common, differences, nil
+	return o, nil
 }
 
 // Merge adds the IDs of other rows, and shares their memory.
@@ -108,45 +121,53 @@ func (s *IDSet) SizeBytes() int {
 
 // IsShared reports whether two origins have an ID in common.
 func (s *IDSet) IsShared() bool {
-	// Most IDs are unique. Bitmaps rule those out first, because they are small enough for the CPU's cache.
-	const idsPerWord = 4
-	type word struct{ seen, repeated uint64 }
-	words := make([]word, 1<<bits.Len(uint(s.count/idsPerWord/2)))
-	locate := func(id uint64) (*word, uint64) { return &words[id>>6&uint64(len(words)-1)], 1 << (id % 64) }
-	repeats := 0
+	// Most IDs are unique, and a map of all would not fit into the CPU's cache. So a Bloom filter first finds the IDs that
+	// may repeat, and a smaller one remembers those.
+	seen, repeated := newIDFilter(s.count), newIDFilter(s.count/8)
 	for _, part := range s.parts {
 		for _, id := range part.ids {
-			w, bit := locate(id)
-			repeats += bits.OnesCount64(w.seen & bit)
-			w.repeated |= w.seen & bit
-			w.seen |= bit
+			if seen.mayHave(id) {
+				repeated.add(id)
+			}
+			seen.add(id)
 		}
 	}
-
-	// The IDs are hashes already, so they can index a table with linear probing. A repeated bit has at most twice as many
-	// IDs as repeats.
-	type entry struct{ id, origin uint64 }
-	slots := make([]entry, min(2*repeats, s.count)*3/2+1)
+	origins := make(map[uint64]uint64)
 	for _, part := range s.parts {
-		for n, id := range part.ids {
-			if w, bit := locate(id); w.repeated&bit == 0 {
+		for i, id := range part.ids {
+			if id == 0 || !repeated.mayHave(id) {
 				continue
 			}
-			next := entry{id, part.origin}
-			if part.origins != nil {
-				next.origin = part.origins[n]
-			}
-			i := id % uint64(len(slots))
-			for slots[i].id != 0 && slots[i].id != id {
-				i = (i + 1) % uint64(len(slots))
-			}
-			if slots[i].id != 0 && slots[i] != next {
+			if origin, isKnown := origins[id]; !isKnown {
+				origins[id] = part.origins.at(i)
+			} else if origin != part.origins.at(i) {
 				return true
 			}
-			slots[i] = next
 		}
 	}
 	return false
+}
+
+// idFilter is a Bloom filter of hashes, which sets three bits of one word for each. Its length is a power of two.
+type idFilter []uint64
+
+func newIDFilter(count int) idFilter {
+	const maxIDsPerWord = 8
+	return make(idFilter, 1<<bits.Len(uint(count/maxIDsPerWord)))
+}
+
+func (f idFilter) locate(id uint64) (word *uint64, mask uint64) {
+	return &f[id>>18&uint64(len(f)-1)], 1<<(id%64) | 1<<(id>>6%64) | 1<<(id>>12%64)
+}
+
+func (f idFilter) add(id uint64) {
+	word, mask := f.locate(id)
+	*word |= mask
+}
+
+func (f idFilter) mayHave(id uint64) bool {
+	word, mask := f.locate(id)
+	return *word&mask == mask
 }
 
 // rulesOutHops reports whether no two matching rows can [Fit]. Most selections have no hops, and the table shows that
