@@ -70,6 +70,9 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"sessions":    (*bench).measureSessions,
 	"year":        (*bench).measureYear,
 	"usage":       (*bench).measureUsage,
+	"charts":      (*bench).measureCharts,
+	"hops":        (*bench).measureHops,
+	"growth":      (*bench).measureGrowth,
 	"labels":      (*bench).measureLabels,
 	"scores":      (*bench).measureScores,
 	"curve":       (*bench).measureCurve,
@@ -97,7 +100,7 @@ func main() {
 	flag.StringVar(&opts.workloads, "workloads",
 		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year,labels",
 		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
-			"scores, and usage. usage needs DuckDB in python3, and peers also chDB")
+			"scores, charts, growth, hops and usage. The last four need DuckDB in python3, and peers also chDB")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false,
 		"keep the tables from the last run, if only queries have changed")
 	flag.Parse()

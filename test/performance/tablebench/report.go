@@ -71,6 +71,19 @@ const (
 	labelsCPU    = "import of labels: per label, µs"
 	labelsMemory = "import of labels: peak memory, MiB"
 
+	chartsServer = "charts of a busy day: first query of a server, s"
+	chartsDuckDB = "charts of a busy day: DuckDB, s"
+	chartsRatio  = "charts of a busy day: relative to DuckDB"
+	chartsMemory = "charts of a busy day: peak memory of that server, MiB"
+
+	growthServer = "charts of ten busy days: first query of a server, s"
+	growthDuckDB = "charts of ten busy days: DuckDB, s"
+	growthMemory = "charts of ten busy days: peak memory of that server, MiB"
+
+	hopsCharts = "three hops: charts, s"
+	hopsDuckDB = "three hops: charts in DuckDB, s"
+	hopsUsage  = "three hops: usage report of 10,000 users, s"
+
 	usageCommand = "usage report: from the directory, s"
 	usageDuckDB  = "usage report: DuckDB, s"
 	usageRatio   = "usage report: from the directory, relative to DuckDB"
@@ -87,6 +100,9 @@ type reportRow struct {
 	// maxClickHouseRatio is relative to clickHouse.
 	maxClickHouseRatio, maxValue float64
 }
+
+// maxDuckDBRatio is the target for the CPU time of an aggregation, relative to DuckDB on the same files.
+const maxDuckDBRatio = 0.6
 
 var reportRows = []reportRow{
 	{name: mergeFiles},
@@ -110,7 +126,7 @@ var reportRows = []reportRow{
 	{name: monthSize},
 	{name: threeTeamsSize},
 	{name: daySearch, clickHouse: 0.11, maxClickHouseRatio: 2.5},
-	{name: dayChart, clickHouse: 0.21, maxClickHouseRatio: 1},
+	{name: dayChart, clickHouse: 0.21},
 	{name: dayLookup, clickHouse: 0.19, maxClickHouseRatio: 1},
 	{name: daySize, clickHouse: 591, maxClickHouseRatio: 1},
 	{name: dayMemory},
@@ -133,9 +149,19 @@ var reportRows = []reportRow{
 	{name: labelsCount},
 	{name: labelsCPU},
 	{name: labelsMemory},
+	{name: chartsServer},
+	{name: chartsDuckDB},
+	{name: chartsRatio, maxValue: maxDuckDBRatio},
+	{name: chartsMemory},
+	{name: growthServer},
+	{name: growthDuckDB},
+	{name: growthMemory},
+	{name: hopsCharts},
+	{name: hopsDuckDB},
+	{name: hopsUsage},
 	{name: usageCommand},
 	{name: usageDuckDB},
-	{name: usageRatio, maxValue: 1},
+	{name: usageRatio, maxValue: maxDuckDBRatio},
 	{name: usageServer},
 	{name: usageMemory},
 }

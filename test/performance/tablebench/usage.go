@@ -11,13 +11,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
@@ -102,38 +99,21 @@ func checkUsage(report string, want [][]string) error {
 func (b *bench) ensureMonth(
 	ctx context.Context, name string, prepare func(ctx context.Context, dir string, rows rowset.Rows) error,
 ) (string, error) {
-	dir := filepath.Join(b.dir, name)
-	if exists(dir) {
-		return dir, nil
-	}
-	unfinished := dir + ".tmp"
-	if err := os.RemoveAll(unfinished); err != nil {
-		return "", err
-	}
-	for i := range usageDays {
+	return b.ensureDays(ctx, name, usageDays, func(dir string, i int) (rowset.Rows, error) {
 		count := (b.rows + i) / usageDays
-		chats := traffic.Chats{
+		rows := b.withoutBodies(traffic.Chats{
 			Count:    count,
 			Start:    firstDay.AddDate(0, 0, i),
 			Interval: day / time.Duration(count),
 			Teams:    traffic.MaxTeams,
-		}
-		var rows rowset.Rows
-		for x := range chats.Exchanges(b.corpus) {
-			// A report reads no bodies, and they would take most of the time to write.
-			x.Request, x.Response, x.Output = "", "", ""
+		})
+		for _, x := range rows {
 			x.CachedTokens = new(*x.InputTokens / 2)
 			x.FirstTokenMS = new(*x.DurationMS / 4)
-			rows = append(rows, x)
 		}
-		if prepare != nil {
-			if err := prepare(ctx, unfinished, rows); err != nil {
-				return "", err
-			}
+		if prepare == nil {
+			return rows, nil
 		}
-		if err := writeDay(ctx, requestsDir(unfinished), table.RequestFile, rows); err != nil {
-			return "", err
-		}
-	}
-	return dir, os.Rename(unfinished, dir)
+		return rows, prepare(ctx, dir, rows)
+	})
 }
