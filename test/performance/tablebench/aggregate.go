@@ -140,14 +140,26 @@ func (b *bench) withoutBodies(chats traffic.Chats) rowset.Rows {
 	return rows
 }
 
+// ensureBusyDays returns the directory of a table whose days differ only in their times and IDs, which saves generating
+// the texts again.
 func (b *bench) ensureBusyDays(ctx context.Context, days int) (string, error) {
+	var rows rowset.Rows
 	return b.ensureDays(ctx, fmt.Sprint("busy-", days), days, func(_ string, i int) (rowset.Rows, error) {
-		rows := b.withoutBodies(b.busyDay(i))
+		if i == 0 {
+			rows = b.withoutBodies(b.busyDay(0))
+		}
 		for _, x := range rows {
-			x.Input = ""
+			if x.Input = ""; i > 0 {
+				x.Time += table.Timestamp(day.Microseconds())
+				x.CorrelationID, x.ResponseID = withLastDigit(x.CorrelationID, i), withLastDigit(x.ResponseID, i)
+			}
 		}
 		return rows, nil
 	})
+}
+
+func withLastDigit(id string, digit int) string {
+	return id[:len(id)-1] + strconv.Itoa(digit)
 }
 
 // ensureHops returns the directory of a week in which three services of one team have logged each request.
@@ -162,7 +174,7 @@ func (b *bench) ensureHops(ctx context.Context) (dir string, requests int, err e
 			x.Metadata["app"] = fmt.Sprint("app-", x.ConversationID[:1])
 			for depth, service := range hopServices {
 				hop := *x
-				hop.CorrelationID = fmt.Sprintf("%s%d", x.CorrelationID[:len(x.CorrelationID)-1], depth)
+				hop.CorrelationID = withLastDigit(x.CorrelationID, depth)
 				hop.Service, hop.Source, hop.AgentInstance = service, service, service+"-"+x.AgentInstance
 				hop.Time += table.Timestamp(depth) * 1000
 				hop.DurationMS = new(*x.DurationMS - 2*int64(depth))

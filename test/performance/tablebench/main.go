@@ -98,7 +98,7 @@ func main() {
 	flag.IntVar(&opts.rounds, "rounds", 3, "`number` of turns that each build has at each workload")
 	flag.StringVar(&opts.baseline, "baseline", "", baselineUsage)
 	flag.StringVar(&opts.workloads, "workloads",
-		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year,labels",
+		"merge,search,peers,erase,month,three-teams,day,charts,ingest,streams,sessions,year,labels",
 		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
 			"scores, charts, growth, hops and usage. The last four need DuckDB in python3, and peers also chDB")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false,

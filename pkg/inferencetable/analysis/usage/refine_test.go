@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package usage_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -170,5 +171,29 @@ func TestRepeatsOutsideTheSamplesAreFound(t *testing.T) {
 		if got := mustReport(t, rows, usage.Query{}).MixesHops(); got == (name == "ensemble") {
 			t.Errorf("%s: MixesHops returned %t", name, got)
 		}
+	}
+}
+
+// groupingCounter counts the aggregations that have histograms, which are the passes of a report.
+type groupingCounter struct {
+	table.Querier
+	passes int
+}
+
+func (c *groupingCounter) Aggregate(ctx context.Context, q table.AggregateQuery) (table.Aggregation, error) {
+	c.passes += min(len(q.Histograms), 1)
+	return c.Querier.Aggregate(ctx, q)
+}
+
+func TestHopsNeedNoSecondPassForTheSameGroups(t *testing.T) {
+	const id = "chatcmpl-4f9a1c7be02d"
+	rows := rowset.Rows{newRow(0, "g", "", id), newRow(0, "m", "", id)}
+	querier := &groupingCounter{Querier: query.NewExecutor(querytest.RowsSource(rows))}
+	report, err := usage.NewReport(t.Context(), querier, usage.Query{By: []string{"user_id"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !report.MixesHops() || len(report.Rows) != 2 || querier.passes != 1 {
+		t.Errorf("got %d passes and the rows %+v, want one pass and a row for each hop", querier.passes, report.Rows)
 	}
 }

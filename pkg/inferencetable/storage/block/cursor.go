@@ -219,6 +219,8 @@ func (c *cursor) reservePage(offset int64) error {
 	const (
 		// smallChunkBytes is the column chunk size below which a page's header is not read just to learn the page's size.
 		smallChunkBytes = 1 << 20
+		// headerBytes is enough to read the header of most pages at once.
+		headerBytes = 256
 		// pageCopies counts the buffers in use at once: the decompressed page, the decoded page, and the previous page.
 		pageCopies = 3
 		// Pages above largePageBytes are read one at a time. Only other writers produce them, such as DuckDB (100 MiB).
@@ -230,7 +232,7 @@ func (c *cursor) reservePage(offset int64) error {
 	sizeMatters := raw > largePageBytes || needsReservation
 	if sizeMatters && offset != 0 && !c.chunk.hasDictionary() {
 		var header format.PageHeader
-		reader := bufio.NewReader(io.NewSectionReader(c.src, offset, c.src.block.size-offset))
+		reader := bufio.NewReaderSize(io.NewSectionReader(c.src, offset, c.src.block.size-offset), headerBytes)
 		if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
 			return err
 		}

@@ -181,7 +181,7 @@ func mapPartitions[T any](
 // inParallel runs count tasks, and starts them in order. It returns the first error, after all of them have ended.
 func inParallel(ctx context.Context, count, limit int, task func(ctx context.Context, i int) error) error {
 	group, ctx := errgroup.WithContext(ctx)
-	// Each goroutine runs many tasks, because growing a new stack would take a tenth of the scan of a small file.
+	// Each goroutine runs many tasks, because growing a new stack is a large part of scanning a small file.
 	var started atomic.Int64
 	for range min(count, limit) {
 		group.Go(func() (err error) {

@@ -16,6 +16,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
+// maxScanRows bounds the memory of a scan, which takes about 40 bytes per row. A query runs many scans at once.
+const (
+	maxScanBits = 16
+	maxScanRows = 1 << maxScanBits
+)
+
 // Aggregator is a compiled [table.AggregateQuery], and aggregates the rows that its filter has selected. It reads one
 // column at a time. It is safe for concurrent use.
 type Aggregator struct {
@@ -66,9 +72,6 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
 func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
-	// Scan in batches to bound memory. A scan takes about 40 bytes per row, and a query runs many scans at once.
-	const maxScanRows = 1 << 16
-
 	total := a.NewPartial()
 	for first := 0; first < len(rows); first += maxScanRows {
 		partial, err := a.scan(ctx, set, rows[first:min(first+maxScanRows, len(rows))])

@@ -192,7 +192,7 @@ func (p *Partial) Result() table.Aggregation {
 }
 
 func exportGroups[K comparable](groups map[K]*partialGroup) []table.Group {
-	var exported []table.Group
+	exported := slices.Grow([]table.Group(nil), len(groups))
 	for _, group := range sortGroups(groups) {
 		group.totals.Start = group.start
 		for rest := group.values; rest != ""; {

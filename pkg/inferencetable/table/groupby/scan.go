@@ -32,7 +32,7 @@ type aggregateScan struct {
 	tokenColumns []*table.Column
 }
 
-// buffers is the memory of a scan that grows with its rows. Allocating it each time would take a fifth of the scan.
+// buffers is the memory of a scan that grows with its rows. Scans reuse it, because fresh memory is slow.
 type buffers struct {
 	// These hold each row's group, its value in the column that was read last, and its sampling weight.
 	groups           []*partialGroup
@@ -53,14 +53,20 @@ type subgroup struct {
 	code          int
 }
 
-var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
+// bufferPools has a pool for each power of two, so that small files do not take the buffers that large ones need.
+var bufferPools [maxScanBits + 1]sync.Pool
 
 func newBuffers(rows int) *buffers {
 	const maxSubgroups = 1 << 13
-	b := bufferPool.Get().(*buffers)
-	b.groups, b.order, b.hasCounts = resize(b.groups, rows), resize(b.order, rows), resize(b.hasCounts, rows)
-	b.numbers, b.weights = resize(b.numbers, rows), resize(b.weights, rows)
-	b.subgroups = resize(b.subgroups, min(1<<bits.Len(uint(rows)), maxSubgroups))
+	class := bits.Len(uint(rows - 1))
+	b, _ := bufferPools[class].Get().(*buffers)
+	if size := 1 << class; b == nil {
+		b = &buffers{
+			groups: make([]*partialGroup, size), numbers: make([]int64, size), weights: make([]int64, size),
+			hasCounts: make([]bool, size), order: make([]int32, size), subgroups: make([]subgroup, min(size, maxSubgroups)),
+		}
+	}
+	b.groups, b.numbers, b.weights, b.hasCounts = b.groups[:rows], b.numbers[:rows], b.weights[:rows], b.hasCounts[:rows]
 	return b
 }
 
@@ -68,11 +74,7 @@ func (b *buffers) release() {
 	clear(b.groups)
 	clear(b.subgroups)
 	clear(b.hasCounts)
-	bufferPool.Put(b)
-}
-
-func resize[T any](buffer []T, length int) []T {
-	return slices.Grow(buffer[:0], length)[:length]
+	bufferPools[bits.Len(uint(len(b.order)-1))].Put(b)
 }
 
 func fill[T any](buffer []T, value T) {

@@ -53,3 +53,28 @@ func TestBusyDayWithoutHopsNeedsNoSamples(t *testing.T) {
 		}
 	}
 }
+
+func TestIDSetFindsOneSharedIDAmongMany(t *testing.T) {
+	rows := make(rowset.Rows, 20_000)
+	for i := range rows {
+		id := strconv.Itoa(i)
+		rows[i] = &table.Exchange{Service: strconv.Itoa(i % 3), ResponseID: "response-" + id}
+		if i%2 == 0 {
+			rows[i].RequestID, rows[i].ClientRequestID = id, id
+		}
+	}
+	all, err := hop.ScanIDs(t.Context(), rows, rowset.AllRows(rows))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for service, want := range map[string]bool{"0": false, "1": true} {
+		last := rowset.Rows{{Service: service, ClientRequestID: "response-3000"}}
+		ids, err := hop.ScanIDs(t.Context(), last, rowset.AllRows(last))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ids.Merge(all); ids.IsShared() != want {
+			t.Errorf("an ID of service 0 at service %s: want shared = %t", service, want)
+		}
+	}
+}

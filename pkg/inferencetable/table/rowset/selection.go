@@ -29,7 +29,7 @@ func firstRows(count int) Selection {
 	return rows
 }
 
-const maxSharedRows = 1 << 17
+const maxSharedRows = 1 << 18
 
 var sharedRows = sync.OnceValue(func() Selection { return firstRows(maxSharedRows) })
 
