@@ -83,7 +83,7 @@ func (b *bench) measureGrowth(ctx context.Context) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	run, err := b.runCharts(ctx, dir, b.busyDay(growthDays-1).End(), 3*time.Hour, growthDays*b.rows, 1)
+	run, err := b.runCharts(ctx, dir, b.busyDay(growthDays-1).End(), day, growthDays*b.rows, 1)
 	return figures{growthServer: run.cpu.Seconds(), growthDuckDB: run.duckDBSeconds, growthMemory: run.peakMebibytes()}, err
 }
 
