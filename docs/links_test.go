@@ -20,6 +20,7 @@ const repositoryRoot = ".."
 
 var (
 	markdownLink     = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]+))?\)`)
+	sourceLink       = regexp.MustCompile(`(?:[^\w/.-]|sidenote/blob/main/)(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	markdownHeading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	nonAnchorPattern = regexp.MustCompile(`[^a-z0-9 _-]`)
 )
@@ -53,6 +54,30 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
+// Alerts, error messages and manifests link to pages and headings, and GitHub cannot redirect a heading.
+func TestLinksInSourceFilesResolve(t *testing.T) {
+	pages := readMarkdownFiles(t)
+	headings := 0
+	for path, content := range readFiles(t, ".go", ".yaml", ".json", ".sh", ".html") {
+		for _, match := range sourceLink.FindAllStringSubmatch(content, -1) {
+			link, anchor := match[1], match[2]
+			page, exists := pages[filepath.Join(repositoryRoot, link)]
+			switch {
+			case !exists:
+				t.Errorf("%s: broken link %s", path, link)
+			case anchor == "":
+			case slices.Contains(headingAnchors(page), anchor):
+				headings++
+			default:
+				t.Errorf("%s: %s has no heading #%s", path, link, anchor)
+			}
+		}
+	}
+	if headings == 0 {
+		t.Error("found no link to a heading")
+	}
+}
+
 func TestEachIndexListsItsPages(t *testing.T) {
 	loggerIndex := readFile(t, "docs/README.md")
 	tableIndex := readFile(t, "docs/table/README.md")
@@ -82,8 +107,13 @@ func headingAnchors(page string) []string {
 	return anchors
 }
 
-// readMarkdownFiles returns the contents of the repository's Markdown files, by path relative to this directory.
 func readMarkdownFiles(t *testing.T) map[string]string {
+	t.Helper()
+	return readFiles(t, ".md")
+}
+
+// readFiles returns the contents of the repository's files with some extensions, by path relative to this directory.
+func readFiles(t *testing.T, extensions ...string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
 	err := filepath.WalkDir(repositoryRoot, func(path string, entry fs.DirEntry, err error) error {
@@ -98,7 +128,7 @@ func readMarkdownFiles(t *testing.T) map[string]string {
 			}
 			return nil
 		}
-		if filepath.Ext(path) != ".md" {
+		if !slices.Contains(extensions, filepath.Ext(path)) {
 			return nil
 		}
 		content, err := os.ReadFile(path)
@@ -109,7 +139,7 @@ func readMarkdownFiles(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	if len(files) == 0 {
-		t.Fatal("found no Markdown files")
+		t.Fatalf("found no files with the extensions %v", extensions)
 	}
 	return files
 }
