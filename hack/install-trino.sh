@@ -17,7 +17,7 @@ cd "$1"
 # unpack ARTIFACT TYPE unpacks one of Trino's archives into the current directory.
 unpack() {
   echo "trino: installing $1"
-  mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+  mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
     -Dartifact="io.trino:$1:$trino_version:$2" -DoutputDirectory=.
   local archive=$1-$trino_version.$2
   if [[ $2 == zip ]]; then
@@ -30,7 +30,7 @@ unpack() {
 
 if [[ ! -x conda/bin/java ]]; then
   echo 'trino: installing Java and SeaweedFS'
-  micromamba create --quiet --yes --prefix "$PWD/conda" --channel conda-forge openjdk=24.0.2 seaweedfs=4.18
+  micromamba create --quiet --yes --prefix "$PWD/conda" --channel conda-forge openjdk=25.0.2 seaweedfs=4.18
 fi
 if [[ ! -d server ]]; then
   unpack trino-server-core tar.gz

@@ -73,7 +73,7 @@ func buildRelay(dir string) (string, error) {
 
 	classPathFile := filepath.Join(dir, "classpath")
 	err := runTool("mvn", "--batch-mode", "--quiet", "--strict-checksums", "--file=relay/pom.xml",
-		"dependency:build-classpath", "-Dmdep.outputFile="+classPathFile)
+		"enforcer:enforce", "dependency:build-classpath", "-Dmdep.outputFile="+classPathFile)
 	if err != nil {
 		return "", err
 	}

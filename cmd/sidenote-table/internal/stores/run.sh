@@ -21,7 +21,8 @@ if (($$ != 1)); then
       minio-server=2025.01.20.14.49.07 garage=2.2.0
   fi
   if [[ ! -d $dir/lib ]]; then
-    mvn --quiet --batch-mode --file "$(dirname "$0")/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
+    mvn --quiet --batch-mode --file "$(dirname "$0")/pom.xml" enforcer:enforce \
+      dependency:copy-dependencies -DoutputDirectory="$dir/lib"
   fi
   if [[ ! -x $dir/fake-gcs-server ]]; then
     GOBIN=$dir go install github.com/fsouza/fake-gcs-server@v1.56.1
