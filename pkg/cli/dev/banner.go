@@ -177,7 +177,7 @@ func printWarnings(out io.Writer, topology *topology) {
 				trigger.Name, trigger.Namespace, trigger.Broker)
 		}
 	}
-	for _, warning := range topology.bindingWarnings {
+	for _, warning := range topology.warnings {
 		fmt.Fprintf(out, "Warning for %s\n", warning)
 	}
 	for _, m := range topology.models {

@@ -41,6 +41,9 @@ const devExample = `  # Explore the web UI with a week of made-up traffic:
   # Log the traffic of a running model server:
   sidenote dev --target http://localhost:11434 --metadata team=ai-platform
 
+  # Also send the events to the subscriber of your Trigger:
+  sidenote dev --target http://localhost:11434 --metadata team=a -f trigger.yaml
+
   # Log the calls to a hosted API. The client sends its key as usual:
   sidenote dev --target https://api.openai.com/v1
 

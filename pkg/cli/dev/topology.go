@@ -32,8 +32,8 @@ type topology struct {
 	triggers []manifest.Trigger
 	// ignoredObjects names the objects in the manifests that have no effect without a cluster.
 	ignoredObjects []string
-	// bindingWarnings describe the bindings that have no effect.
-	bindingWarnings []string
+	// warnings describe the bindings and Triggers that do not work as they are written.
+	warnings []string
 }
 
 // model is a model server together with the configuration of its agent.
@@ -71,7 +71,7 @@ func newTopology(options Options) (*topology, error) {
 		return nil, err
 	}
 
-	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored, bindingWarnings: manifests.Warnings}
+	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored, warnings: manifests.Warnings}
 	for _, manifestModel := range manifests.Models {
 		m := &model{Model: manifestModel}
 		m.brokerPath, m.nonBrokerSink = m.resolveSink()
@@ -89,13 +89,7 @@ func newTopology(options Options) (*topology, error) {
 // readManifests reads the manifests at paths. Without any paths it returns one default model.
 func readManifests(paths []string) (*manifest.Manifests, error) {
 	if len(paths) == 0 {
-		return &manifest.Manifests{Models: []manifest.Model{{
-			Name:             "model",
-			Namespace:        "default",
-			Service:          "model",
-			InferenceService: "model",
-			Component:        "predictor",
-		}}}, nil
+		return &manifest.Manifests{Models: []manifest.Model{manifest.DefaultModel()}}, nil
 	}
 
 	manifests, err := manifest.Read(paths)

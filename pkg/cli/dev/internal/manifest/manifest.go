@@ -29,7 +29,8 @@ type Manifests struct {
 	Triggers []Trigger
 	// Ignored lists the objects that have no effect without a cluster, each as "KIND NAME".
 	Ignored []string
-	// Warnings describe the bindings that have no effect, each as "KIND NAME: PROBLEM".
+	// Warnings describe the bindings that have no effect, and the Triggers that get other events than on a cluster.
+	// Each has the form "KIND NAME: PROBLEM".
 	Warnings []string
 }
 

@@ -74,7 +74,37 @@ func TestReadNamesTheInvalidField(t *testing.T) {
 			manifest: inferenceServiceYAML,
 			replace:  "[team]",
 			with:     "team",
-			want:     "metadataAnnotations of type []string",
+			want:     "spec.predictor.logger: metadataAnnotations: must be a list",
+		},
+		"percentage without quotes": {
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     "sampling: {percent: 5}",
+			want:     "spec.predictor.logger: sampling.percent: must be a string: put the value in quotes",
+		},
+		"percentage without quotes in a binding": {
+			manifest: privacyBindingYAML,
+			replace:  "redact: {values: [email]}",
+			with:     "sampling: {percent: 0.5}",
+			want:     "ClusterLoggerBinding privacy: spec: logger.sampling.percent: must be a string: put the value in quotes",
+		},
+		"integer in quotes": {
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     `maxPayloadBytes: "1000"`,
+			want:     "spec.predictor.logger: maxPayloadBytes: must be an integer",
+		},
+		"boolean in quotes": {
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     `usageEvents: "true"`,
+			want:     "spec.predictor.logger: usageEvents: must be true or false, without quotes",
+		},
+		"number in place of an object": {
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     "sampling: 5",
+			want:     "spec.predictor.logger: sampling: must be an object",
 		},
 		"numeric annotation": {
 			manifest: inferenceServiceYAML,

@@ -13,8 +13,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
+	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
@@ -44,7 +46,43 @@ func (o *object) String() string {
 
 // fieldError prefixes an error with the file, the object and the path of a field.
 func (o *object) fieldError(path string, err error) error {
-	return fmt.Errorf("%s: %s: %s: %w", o.filename, o, path, err)
+	return fmt.Errorf("%s: %s: %s: %w", o.filename, o, path, explainTypeError(err))
+}
+
+// explainTypeError rewords an error about a value of the wrong type, because the decoder describes it with the names
+// of Go types. It returns other errors unchanged.
+func explainTypeError(err error) error {
+	mismatch, isMismatch := errors.AsType[*json.UnmarshalTypeError](err)
+	if !isMismatch {
+		return err
+	}
+
+	var problem string
+	switch kind := mismatch.Type.Kind(); {
+	case kind == reflect.String && (mismatch.Value == "array" || mismatch.Value == "object"):
+		problem = "must be a string"
+	case kind == reflect.String:
+		problem = "must be a string: put the value in quotes"
+	case kind == reflect.Bool:
+		problem = "must be true or false, without quotes"
+	case kind == reflect.Slice:
+		problem = "must be a list, such as [a, b]"
+	case kind == reflect.Struct, kind == reflect.Map:
+		problem = "must be an object, such as {key: value}"
+	case reflect.Zero(mismatch.Type).CanInt():
+		problem = fmt.Sprintf("must be an integer of at most %d bits, without quotes", mismatch.Type.Bits())
+	default:
+		return err
+	}
+
+	// The path includes the names of embedded Go structs. Unlike the names of fields, they begin with a capital.
+	path := slices.DeleteFunc(strings.Split(mismatch.Field, "."), func(name string) bool {
+		return name == "" || unicode.IsUpper(rune(name[0]))
+	})
+	if len(path) == 0 {
+		return errors.New(problem)
+	}
+	return fmt.Errorf("%s: %s", strings.Join(path, "."), problem)
 }
 
 // decodeStrict decodes the value of the field at path into target, and rejects the fields that target lacks. It allows
@@ -147,7 +185,7 @@ func parseObject(document []byte) (*object, error) {
 	}
 	var obj *object
 	if err := json.Unmarshal(objectJSON, &obj); err != nil {
-		return nil, err
+		return nil, explainTypeError(err)
 	}
 	if obj != nil && (obj.APIVersion == "" || obj.Kind == "") {
 		return nil, errors.New("must have an apiVersion and a kind")

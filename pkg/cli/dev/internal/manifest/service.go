@@ -41,26 +41,6 @@ func (r *reader) addKnativeService(obj *object) error {
 	return nil
 }
 
-// addStandInModel adds a model that all bindings select, so that files without any model can be tried. It is in the
-// namespace of the first LoggerBinding.
-func (r *reader) addStandInModel() {
-	meta := metav1.ObjectMeta{Name: "model", Namespace: metav1.NamespaceDefault}
-	if i := slices.IndexFunc(r.bindings, func(b *binding) bool { return b.Namespace != "" }); i >= 0 {
-		meta.Name, meta.Namespace = cmp.Or(r.bindings[i].Rank().SubjectName, meta.Name), r.bindings[i].Namespace
-	}
-	var selected []selection.Binding
-	for _, b := range r.bindings {
-		if cmp.Or(b.Namespace, meta.Namespace) == meta.Namespace && cmp.Or(b.Rank().SubjectName, meta.Name) == meta.Name {
-			selected = append(selected, b.Binding)
-		}
-	}
-	service := knativeService{ObjectMeta: meta, namespace: r.namespace(meta.Namespace)}
-	decision := r.bindingsIn(&service.namespace).Combine(selected)
-	if !r.addBoundModel(service, decision) && len(selected) > 0 {
-		r.addServiceModel(service, decision)
-	}
-}
-
 // addBoundModel adds the model of a Knative Service, and reports whether a binding logs it.
 func (r *reader) addBoundModel(service knativeService, decision selection.Decision) (isLogged bool) {
 	if r.use(decision).Winner == nil {
