@@ -91,7 +91,8 @@ func TestEachIndexListsItsPages(t *testing.T) {
 		if wantInTableIndex && !strings.Contains(tableIndex, "]("+tablePage+")") {
 			t.Errorf("docs/table/README.md does not link to %s", tablePage)
 		}
-		if got := strings.Contains(loggerIndex, "]("+page+")"); got == wantInTableIndex {
+		wantInLoggerIndex := !wantInTableIndex || tablePage == "architecture.md" // It is listed for contributors.
+		if got := strings.Contains(loggerIndex, "]("+page+")"); got != wantInLoggerIndex {
 			t.Errorf("docs/README.md links to %s: got %t, want %t", page, got, !got)
 		}
 	}
