@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	contractPath = "../../docs/reference/events.md"
-	deliveryPath = "../../docs/reference/delivery.md"
+	contractPath  = "../../docs/reference/events.md"
+	filteringPath = "../../docs/reference/filtering.md"
 	// omittedHeading follows the part of the contract that defines event types and attributes.
 	omittedHeading = "## Omitted bodies"
 )
@@ -77,12 +77,12 @@ func TestDocumentedRoutesMatchCode(t *testing.T) {
 		want += fmt.Sprintf("| %s | %s | %s | `%s` |\n", route.Server, route.Kind, route.Method, paths)
 	}
 
-	page, err := os.ReadFile(deliveryPath)
+	page, err := os.ReadFile(filteringPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), want+"\n") {
-		t.Errorf("%s does not have this table:\n%s", deliveryPath, want)
+		t.Errorf("%s does not have this table:\n%s", filteringPath, want)
 	}
 }
 

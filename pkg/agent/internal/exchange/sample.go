@@ -53,7 +53,7 @@ func sample(percent float64, key string) (sampled bool, rate int) {
 }
 
 // drawFractions hashes key to two independent numbers that are uniform in [0, 1). They are random if key is empty.
-// Sidecars of different versions must agree on the numbers for a key, so docs/reference/delivery.md has the hash.
+// Sidecars of different versions must agree on the numbers for a key, so docs/reference/filtering.md has the hash.
 func drawFractions(key string) (first, second float64) {
 	if key == "" {
 		return rand.Float64(), rand.Float64()
