@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "c3df5287"
+    knative.dev/example-checksum: "aa8469b8"
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
@@ -33,12 +33,12 @@ data:
     # never restarts a model.
 
     # image is the container image of the sidecar. It is required.
-    image: registry.example.com/sidenote/agent:v0.6.0
+    image: registry.example.com/sidenote/agent:v0.7.0
 
     # queue-proxy-image is a build of Knative's queue-proxy that embeds the sidecar.
     # If queue-sidecar-image in Knative Serving's config-deployment ConfigMap is
     # from the same image repository, most models need no separate sidecar container.
-    queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.6.0
+    queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.7.0
 
     # cpu-request, cpu-limit, memory-request and memory-limit set the resources of
     # the sidecar container. A logger can override them in its resources field.

@@ -12,7 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 refuse() {
   cat >&2 <<END
 cluster: $1.
-For a cluster, you can use kind instead: see docs/getting-started.md.
+For a cluster, you can use kind instead: see docs/install/README.md.
 For tests on an API server without nodes, you can set KUBEBUILDER_ASSETS instead: see test/README.md.
 END
   exit 1

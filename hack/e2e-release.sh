@@ -29,11 +29,11 @@ fi
 KSERVE_IMAGE=$(KO_DEFAULTPLATFORMS=linux/amd64,linux/arm64 build_kserve_base)
 export KSERVE_IMAGE
 
-make manifests VERSION=v0.6.1
+make manifests VERSION=v0.7.1
 rm -rf "$upgrade_dir"
 mkdir -p "$upgrade_dir"
 mv dist/* "$upgrade_dir"
-env -u KO_DEFAULTPLATFORMS make release VERSION=v0.6.0
+env -u KO_DEFAULTPLATFORMS make release VERSION=v0.7.0
 
 log_step 'Installing, upgrading and uninstalling the release'
 export PATH=$PWD/bin/release:$PATH

@@ -77,10 +77,10 @@ prepare_cluster() {
   fi
 
   if [[ $(uname) != Linux ]]; then
-    fail 'no cluster configured: create one with kind (see docs/getting-started.md)'
+    fail 'no cluster configured: create one with kind (see docs/install/README.md)'
   fi
   if docker info >/dev/null 2>&1 && [[ ! -d .cluster ]]; then
-    fail 'no cluster configured: create one with kind (see docs/getting-started.md), or build one with "make up"'
+    fail 'no cluster configured: create one with kind (see docs/install/README.md), or build one with "make up"'
   fi
 
   log_step 'Starting a local cluster without Docker (the first build takes about 20 minutes on 2 cores)'

@@ -146,7 +146,7 @@ EOF
   cat <<EOF
   curl -H 'Content-Type: application/json' -d '$request_body' $(printf '%q ' "${curl_args[@]}")
 EOF
-  echo '  # To run the sidecar inside queue-proxy, see docs/install/knative.md#log-from-queue-proxy.'
+  echo '  # To run the sidecar inside queue-proxy, see docs/install/queue-proxy.md.'
   uses_external_cluster || echo '  ./hack/cluster.sh down'
 }
 

@@ -59,7 +59,7 @@ func runPreflightChecks(l layout) error {
 // preflightError returns an error that explains why the cluster cannot run and lists alternatives.
 func preflightError(reason string) error {
 	return errors.New("cannot run the local cluster on this host: " + reason + ".\n" +
-		"Use kind instead (see docs/getting-started.md), or any cluster with Knative Serving and Eventing\n" +
+		"Use kind instead (see docs/install/README.md), or any cluster with Knative Serving and Eventing\n" +
 		"and a registry that both you and the cluster can reach:\n" +
 		"    export KUBECONFIG=/path/to/kubeconfig\n" +
 		"    export KO_DOCKER_REPO=registry.example.com/you")

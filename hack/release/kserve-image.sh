@@ -11,7 +11,7 @@ set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source hack/environment.sh
-: "${VERSION:?set the version, such as v0.6.0}"
+: "${VERSION:?set the version, such as v0.7.0}"
 : "${KO_DOCKER_REPO:?set the image registry, such as your.registry/sidenote}"
 
 base=${KSERVE_IMAGE:-kserve/agent:$(kserve_version)}

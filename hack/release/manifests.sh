@@ -13,7 +13,7 @@ shopt -s extglob
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source hack/environment.sh
 readonly dist=${1:?usage: manifests.sh DIRECTORY}
-: "${VERSION:?set the version, such as v0.6.0}"
+: "${VERSION:?set the version, such as v0.7.0}"
 : "${KO_DOCKER_REPO:?set the image registry, such as your.registry/sidenote}"
 
 # With a cache, ko builds an image once even if several manifests name it.

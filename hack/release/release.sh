@@ -21,7 +21,7 @@ readonly licenses=(LICENSE third_party/LICENSES.txt)
 readonly image_dirs=(cmd/* samples/judge test/test_images/model)
 
 [[ ${VERSION:-} =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$ ]] ||
-  fail "VERSION is \"${VERSION:-}\": set it to a version such as v0.6.0 or v0.6.0-rc.1"
+  fail "VERSION is \"${VERSION:-}\": set it to a version such as v0.7.0 or v0.7.0-rc.1"
 [[ -n ${KO_DOCKER_REPO:-} ]] || fail 'set KO_DOCKER_REPO to an image registry, such as your.registry/sidenote'
 [[ ${1:-} == manifests || ! $KO_DOCKER_REPO =~ ^(kind|ko)\.local ]] ||
   fail "KO_DOCKER_REPO=$KO_DOCKER_REPO cannot hold signatures: name a registry, or use make manifests"

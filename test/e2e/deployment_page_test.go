@@ -26,8 +26,7 @@ const deploymentPage = "docs/install/deployment.md"
 // the sidecar.
 func TestStandardDeploymentPage(t *testing.T) {
 	shell := newCheckoutShell(t)
-	ns := shell.follow(deploymentPage+"#install-for-a-plain-deployment",
-		verifyModel(t, "my-model", "opt-in", "broker", "trigger")...)
+	ns := shell.follow(deploymentPage + "#log-a-sample-model")
 
 	// The cluster has neither a bucket nor the Prometheus operator. "make stores" and "make alerts" cover those.
 	shell.mustRun("export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test")
@@ -35,7 +34,7 @@ func TestStandardDeploymentPage(t *testing.T) {
 		productionPage+"#in-a-plain-deployment",
 		productionPage+"#store-the-rows-in-a-bucket",
 		productionPage+"#install-the-alerts",
-		productionPage+"#keep-clients-from-bypassing-the-sidecar",
+		networkPoliciesPage+"#keep-clients-from-bypassing-the-sidecar",
 		productionPage+"#rehearse-an-outage",
 	)
 	page = replaceEach(t, page,

@@ -17,7 +17,7 @@ import (
 )
 
 func TestKServePage(t *testing.T) {
-	runKServePage(t, kservePage+"#with-knative", verifyModel(t, "iris/predictor", "opt-in")...)
+	runKServePage(t, kservePage+"#with-knative")
 }
 
 // TestKServePageOnKubeflow follows the steps for Kubeflow. The cluster has neither Kubeflow nor Istio, so a namespace
@@ -40,7 +40,7 @@ func TestKServePageOnKubeflow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runKServePage(t, kservePage+"#on-kubeflow", append(verifyModel(t, "iris/predictor", "opt-in", "broker", "trigger"),
+	runKServePage(t, kservePage+"#on-kubeflow", append(withoutCheckSteps(t, kservePage, "broker", "trigger"),
 		createNamespace, createNamespace+labelProfile, reference, deployModel, "8000", port)...)
 }
 

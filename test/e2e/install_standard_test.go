@@ -17,5 +17,5 @@ func TestStandardKServePage(t *testing.T) {
 	if versions := cluster.kubectl("api-versions"); strings.Contains(versions, "knative.dev") {
 		t.Fatal("the cluster has Knative, so it cannot show that the page needs none")
 	}
-	runKServePage(t, kservePage+"#without-knative", verifyModel(t, "iris/predictor", "opt-in", "broker", "trigger")...)
+	runKServePage(t, kservePage+"#without-knative", withoutCheckSteps(t, kservePage, "broker", "trigger")...)
 }

@@ -29,7 +29,8 @@ func TestLLMServicePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runPage(t, kservePage+"#llminferenceservice", append(verifyModel(t, "my-llm", "opt-in", "broker", "trigger"),
+	runPage(t, kservePage+"#llminferenceservice", append(withoutCheckSteps(t, kservePage, "broker", "trigger"),
+		"iris/predictor", "my-llm",
 		`{"instances":[[1,1],[-1,-1]]}`, "Hello", `{"predictions":[0.8,0.2]}`, "Hi", "8080", port)...)
 }
 

@@ -20,16 +20,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
-const productionPage = "docs/install/production.md"
+const (
+	productionPage      = "docs/install/production.md"
+	networkPoliciesPage = "docs/guides/network-policies.md"
+)
 
 var policyBlock = regexp.MustCompile("(?s)```yaml\n(apiVersion: networking.k8s.io.*?)```")
 
-// denyByDefault denies all traffic of the namespace, and then applies the NetworkPolicies of productionPage.
+// denyByDefault denies all traffic of the namespace, and then applies the policies of networkPoliciesPage.
 func (ns *testNamespace) denyByDefault() {
 	ns.t.Helper()
-	match := policyBlock.FindStringSubmatch(readPage(ns.t, productionPage))
+	match := policyBlock.FindStringSubmatch(readPage(ns.t, networkPoliciesPage))
 	if match == nil {
-		ns.t.Fatalf("%s has no NetworkPolicy", productionPage)
+		ns.t.Fatalf("%s has no NetworkPolicy", networkPoliciesPage)
 	}
 	ns.apply(`
 apiVersion: networking.k8s.io/v1

@@ -36,7 +36,7 @@ func TestReadme(t *testing.T) {
 	inNamespace := strings.NewReplacer("sidenote-quickstart", ns.name).Replace
 
 	blocks := make(map[string][]string)
-	pages := readPage(t, "README.md") + readSection(t, "docs/getting-started.md#on-a-cluster")
+	pages := readPage(t, "README.md") + readSection(t, installPage+"#try-the-example-on-a-cluster")
 	for _, match := range readmeBlock.FindAllStringSubmatch(inNamespace(pages), -1) {
 		blocks[match[1]] = append(blocks[match[1]], match[2])
 	}

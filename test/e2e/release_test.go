@@ -8,15 +8,26 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// hack/e2e-release.sh writes the files of v0.6.0 and v0.6.1 to these directories.
+// hack/e2e-release.sh writes the files of v0.7.0 and v0.7.1 to these directories.
 const (
 	releaseDir = repoRoot + "/dist"
 	upgradeDir = repoRoot + "/bin/e2e/upgrade"
 )
+
+const (
+	upgradePage   = "docs/install/upgrade.md"
+	uninstallPage = "docs/install/uninstall.md"
+)
+
+// withNextChart makes a command use the chart in upgradeDir. The pages show the chart of the current release.
+func withNextChart(command string) string {
+	return regexp.MustCompile(`-[\d.]+\.tgz`).ReplaceAllString(command, "-0.7.1.tgz")
+}
 
 // TestRelease follows the pages with nothing but the files of a release: one model is logged with the manifests, and
 // one with the charts. It then upgrades and uninstalls both installations under load.
@@ -29,29 +40,29 @@ func TestRelease(t *testing.T) {
 
 	cluster := &testNamespace{t: t}
 	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
-	withManifests := shell.follow(kservePage+"#with-knative", verifyModel(t, "iris/predictor", "opt-in")...)
+	withManifests := shell.follow(kservePage + "#with-knative")
 	withCharts := shell.follow(knativePage+"#log-a-knative-service",
 		"kubectl apply -f release.yaml", findCommand(t, knativePage, "helm install sidenote "),
-		findCommand(t, installPage, "kubectl -n team-a apply -f table-volume.yaml "),
-		findCommand(t, installPage, "helm install table "),
+		findCommand(t, knativePage, "kubectl -n team-a apply -f table-volume.yaml "),
+		findCommand(t, knativePage, "helm install table "),
 		"kubectl -n team-a create -f sample-table-trigger.yaml", "")
 	models := []*testModel{
 		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
 		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
 	}
-	shell.expect("sidenote check -n "+withCharts.name, "controller v0.6.0", "webhook v0.6.0")
-	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.6.0"`)
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.7.0", "webhook v0.7.0")
+	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.7.0"`)
 	agentVersion := "kubectl exec deployment/iris-predictor-00001-deployment -c agent -n " + withManifests.name +
 		" -- /sidenote/agent --version"
-	shell.expect(agentVersion, "v0.6.0")
+	shell.expect(agentVersion, "v0.7.0")
 
 	const listRevisions = "kubectl get revisions --all-namespaces --output=name"
 	revisions := shell.mustRun(listRevisions)
 
 	sent := underLoad(models, func() {
 		next := newPageShell(t, upgradeDir)
-		next.mustRun(findCommand(t, knativePage, "helm upgrade sidenote "))
-		upgradeTable := findCommand(t, "docs/table/install.md", "helm upgrade table ")
+		next.mustRun(withNextChart(findCommand(t, upgradePage, "helm upgrade sidenote ")))
+		upgradeTable := withNextChart(findCommand(t, "docs/table/install.md", "helm upgrade table "))
 		next.mustRun(strings.ReplaceAll(upgradeTable, "team-a", withCharts.name))
 		next.mustRun("kubectl apply -f table-server.yaml -n " + withManifests.name)
 		for _, step := range parsePage(readSection(t, kservePage+"#replace-the-image-of-kserves-agent")) {
@@ -65,17 +76,17 @@ func TestRelease(t *testing.T) {
 	for _, model := range models {
 		model.ns.waitForPredictions(sent[model])
 		inServer := "kubectl exec " + tableDeployment + " -n " + model.ns.name + " -- /ko-app/sidenote-table "
-		shell.expect(inServer+"version", "v0.6.1")
+		shell.expect(inServer+"version", "v0.7.1")
 	}
-	shell.expect("sidenote check -n "+withCharts.name, "controller v0.6.1", "webhook v0.6.1")
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.7.1", "webhook v0.7.1")
 
 	underLoad(models, func() {
-		shell.mustRun(findCommand(t, knativePage, "kubectl delete loggerbindings"))
+		shell.mustRun(findCommand(t, uninstallPage, "kubectl delete loggerbindings"))
 		deleteTable := findCommand(t, "docs/table/install.md", "kubectl -n team-a delete -f table-server.yaml")
 		shell.mustRun(strings.ReplaceAll(deleteTable, "team-a", withManifests.name))
 		shell.expect("kubectl get pvc sidenote-table -n "+withManifests.name, "Bound")
 		shell.mustRun("helm uninstall table -n " + withCharts.name)
-		shell.mustRun(findCommand(t, knativePage, "helm uninstall sidenote "))
+		shell.mustRun(findCommand(t, uninstallPage, "helm uninstall sidenote "))
 		withCharts.waitForNoPods(systemNamespace, "")
 	})
 	if got := shell.mustRun(listRevisions); got != revisions {
@@ -86,13 +97,13 @@ func TestRelease(t *testing.T) {
 		model.ns.kubectl("delete", "pods", "--selector="+model.serviceSelector(), "--grace-period=1")
 		model.waitUntilServing()
 	}
-	shell.expect(agentVersion, "v0.6.1")
+	shell.expect(agentVersion, "v0.7.1")
 }
 
 func checkReleaseFiles(shell *pageShell) {
 	shell.t.Helper()
 	for _, chart := range []string{"sidenote", "sidenote-table"} {
-		shell.expect("helm show chart "+chart+"-0.6.0.tgz", "appVersion: v0.6.0", "version: 0.6.0")
+		shell.expect("helm show chart "+chart+"-0.7.0.tgz", "appVersion: v0.7.0", "version: 0.7.0")
 	}
 	for _, platform := range []string{"linux_arm64", "darwin_arm64", "windows_amd64"} {
 		shell.expect("tar -tzf sidenote_0.6.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
@@ -102,7 +113,7 @@ func checkReleaseFiles(shell *pageShell) {
 	for image := range strings.FieldsSeq(shell.mustRun("cat images.txt")) {
 		for _, platform := range []string{"linux/amd64", "linux/arm64"} {
 			arguments := " --platform " + platform + " " + image
-			if strings.Contains(image, "/agent-kserve:v0.6.0-kserve-v") {
+			if strings.Contains(image, "/agent-kserve:v0.7.0-kserve-v") {
 				shell.expect("crane export"+arguments+" | tar -t", "ko-app/agent", "sidenote/agent", "sidenote/LICENSES.txt")
 				continue
 			}

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	installPage = "docs/install/README.md"
-	kservePage  = "docs/install/kserve.md"
-	knativePage = "docs/install/knative.md"
+	installPage    = "docs/install/README.md"
+	kservePage     = "docs/install/kserve.md"
+	knativePage    = "docs/install/knative.md"
+	queueProxyPage = "docs/install/queue-proxy.md"
 )
 
 var (
@@ -83,12 +84,12 @@ func replaceEach(t *testing.T, text string, replacements ...string) string {
 	return strings.NewReplacer(replacements...).Replace(text)
 }
 
-// verifyModel returns the replacements that adapt the shared verification, which shows a bound service behind a Broker,
-// to another method. name is what sidenote find calls the model, and sidenote check does not report absentSteps.
-func verifyModel(t *testing.T, name string, absentSteps ...string) []string {
+// withoutCheckSteps returns the replacements that adapt the verification of a page to another of the page's methods,
+// for which sidenote check does not report absentSteps.
+func withoutCheckSteps(t *testing.T, page string, absentSteps ...string) []string {
 	t.Helper()
-	replacements := []string{"my-model/predictor", name}
-	for line := range strings.Lines(readSection(t, installPage+"#verify-the-installation")) {
+	var replacements []string
+	for line := range strings.Lines(readSection(t, page+"#verify-the-installation")) {
 		match := checkLine.FindStringSubmatch(strings.TrimSpace(line))
 		if match != nil && slices.Contains(absentSteps, match[2]) {
 			replacements = append(replacements, line, "")

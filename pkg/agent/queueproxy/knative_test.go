@@ -48,7 +48,7 @@ func TestSharedMainUnchanged(t *testing.T) {
 
 	if got := hex.EncodeToString(hash.Sum(nil)); got != reviewedChecksum {
 		t.Errorf("%s has changed: got checksum %s, want %s.\n"+
-			"Review the changes as described in docs/install/knative.md, then update reviewedChecksum.",
+			"Review the changes as described in docs/install/queue-proxy.md, then update reviewedChecksum.",
 			sharedMainPackage, got, reviewedChecksum)
 	}
 }

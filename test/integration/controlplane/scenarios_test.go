@@ -531,7 +531,7 @@ func (tn *tenant) setServingConfig(configMap, key, value string) {
 		fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
 }
 
-// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/knative.md
+// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
 // describes. It then switches back, as a Knative upgrade would. Running services must not change until their next
 // deployment.
 func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
@@ -633,7 +633,7 @@ func testOptOutWithSpoolWhileWebhookDown(t *testing.T, tn *tenant) {
 	tn.deployUntilAgentRemoved()
 }
 
-// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/knative.md.
+// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/uninstall.md.
 // Tenants must still be able to deploy.
 func testUninstall(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()
