@@ -172,7 +172,7 @@ func TestClusterBindingCountsServicesOfInferenceServices(t *testing.T) {
 
 func TestAuditOfTheGuide(t *testing.T) {
 	c := newClusterWithReadyISVC(t)
-	page, err := os.ReadFile("../../docs/guides/bind-services.md")
+	page, err := os.ReadFile("../../docs/guides/audit.md")
 	c.must(err)
 	example := regexp.MustCompile("```yaml\n([^`]*no-audit[^`]*)```").FindSubmatch(page)
 	if example == nil {

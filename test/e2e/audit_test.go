@@ -28,7 +28,7 @@ func TestAuditAndTeamBan(t *testing.T) {
 	old.createBroker()
 	old.subscribe("all", "")
 	// Without its namespace, the audit's sink is the Broker of whichever namespace the backup is restored to.
-	old.apply(strings.Replace(findBlock(t, "docs/guides/bind-services.md", "no-audit"), ", namespace: compliance", "", 1))
+	old.apply(strings.Replace(findBlock(t, "docs/guides/audit.md", "no-audit"), ", namespace: compliance", "", 1))
 	old.apply(`
 apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
