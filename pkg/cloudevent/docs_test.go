@@ -21,7 +21,7 @@ func TestReferenceAgreesWithTheTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(page), "\n## Attributes\n")
-	section, _, _ = strings.Cut(section, "\n#")
+	section, _, _ = strings.Cut(section, "\n### Content modes\n")
 
 	const both = "request response failure"
 	expand := strings.NewReplacer("All but `usage`", both+" report", "All", both+" report", "With data", both+" report",
