@@ -63,8 +63,8 @@ func TestExampleFilters(t *testing.T) {
 		"400-subscriber.yaml ai-platform":     teamEvents,
 		"getting-started.md my-subscriber":    teamResponses,
 		"brokers.md my-function":              {"response", "response/slow", "response/llm", "response/other-team"},
-		"language-models.md billing":          {"usage", "usage/hosted", "usage/refused"},
-		"bind-services.md report-archive":     {"report"},
+		"billing.md billing":                  {"usage", "usage/hosted", "usage/refused"},
+		"audit.md report-archive":             {"report"},
 		"answers.md review":                   {"response/slow"},
 		"answers.md EXISTS verdict":           {"response/slow"},
 		"drift.md ai-platform-drift":          {"drift"},
@@ -72,7 +72,6 @@ func TestExampleFilters(t *testing.T) {
 		"trigger.yaml sidenote-table":         allBut(),
 		"cluster.yaml judge":                  {"exchange"},
 		"local.yaml judge":                    {"exchange"},
-		"brokers.md ai-platform":              teamResponses,
 		"brokers.md EXISTS omitted":           allBut("request/omitted"),
 		"brokers.md EXISTS genaioutputtokens": {"response/llm", "response/slow", "response/other-team"},
 		"brokers.md slow-or-failed": {

@@ -97,7 +97,7 @@ func TestCount(t *testing.T) {
 `
 
 func TestBillingSubscriber(t *testing.T) {
-	guide := readFile(t, "docs/guides/language-models.md")
+	guide := readFile(t, "docs/guides/billing.md")
 	program := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(guide)
 	not := regexp.MustCompile(`- not:\s+exact: (\{.*?\})`).FindStringSubmatch(guide)
 	if program == nil || not == nil {

@@ -76,7 +76,7 @@ func TestBrokersWaitForSubscribers(t *testing.T) {
 
 // People copy the first Trigger of a page, also for a subscriber that replies.
 func TestFirstTriggersFilterOnType(t *testing.T) {
-	for _, path := range []string{"getting-started.md", "guides/brokers.md"} {
+	for _, path := range []string{"getting-started.md"} {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

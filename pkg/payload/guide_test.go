@@ -22,7 +22,10 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const guidePath = "../../docs/guides/language-models.md"
+const (
+	billingGuidePath  = "../../docs/guides/billing.md"
+	compatibilityPath = "../../docs/reference/compatibility.md"
+)
 
 // serverFileHeader matches the comments at the start of each file in testdata/servers. They name the server, what a
 // client must send to get the usage of a stream, a note for the guide, and the source of the format.
@@ -75,8 +78,8 @@ func TestGuideServerTable(t *testing.T) {
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", header[1], header[2], strings.Join(counts, ", "), header[3])
 	}
-	if !strings.Contains(readFile(t, guidePath), "\n"+table.String()+"\n") {
-		t.Errorf("%s lacks this table:\n%s", guidePath, &table)
+	if !strings.Contains(readFile(t, compatibilityPath), "\n"+table.String()+"\n") {
+		t.Errorf("%s lacks this table:\n%s", compatibilityPath, &table)
 	}
 }
 
@@ -86,7 +89,7 @@ func TestGuideTokenSubscriber(t *testing.T) {
 		t.Skip("builds a program, which the race detector does not see")
 	}
 	const maxMainLines = 10
-	_, program, _ := strings.Cut(readFile(t, guidePath), "```go\n")
+	_, program, _ := strings.Cut(readFile(t, billingGuidePath), "```go\n")
 	program, _, _ = strings.Cut(program, "```")
 	_, mainBody, _ := strings.Cut(program, "func main() {\n")
 	if lines := strings.Count(mainBody, "\n") - 1; lines > maxMainLines {

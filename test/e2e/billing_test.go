@@ -17,7 +17,7 @@ import (
 )
 
 // TestUsageEventsAreRoutedByTrigger turns on usage events and the sampling of bodies for a running model. The Trigger
-// of docs/guides/language-models.md must then get one event for each request, and no body.
+// of docs/guides/billing.md must then get one event for each request, and no body.
 func TestUsageEventsAreRoutedByTrigger(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
@@ -78,7 +78,7 @@ func TestUsageEventsAreRoutedByTrigger(t *testing.T) {
 // readBillingTrigger returns the guide's Trigger, with a Kubernetes Service as its subscriber.
 func readBillingTrigger(t *testing.T) string {
 	t.Helper()
-	for block := range strings.SplitSeq(readPage(t, "docs/guides/language-models.md"), "```") {
+	for block := range strings.SplitSeq(readPage(t, "docs/guides/billing.md"), "```") {
 		if manifest, isYAML := strings.CutPrefix(block, "yaml\n"); isYAML && strings.Contains(manifest, "kind: Trigger") {
 			return strings.Replace(manifest, "serving.knative.dev/v1", "v1", 1)
 		}
