@@ -35,8 +35,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestOperateGuide takes one table through docs/table/operate.md, with the guide's own commands. Delivering all events
-// again stands for a rewind of the Broker.
+// TestOperateGuide takes one table through the guides for operators in docs/table, with their own commands. Delivering
+// all events again stands for a rewind of the Broker.
 func TestOperateGuide(t *testing.T) {
 	o := newOperator(t)
 	o.start("data")
@@ -107,9 +107,12 @@ func newOperator(t *testing.T) *operator {
 			t.Skipf("needs %s, and is slow", tool)
 		}
 	}
-	guide, err := os.ReadFile("../../docs/table/operate.md")
-	must(t, err)
-	o := &operator{t: t, guide: string(guide), dir: t.TempDir(), s3: s3test.Start(t), sentAt: time.Now()}
+	o := &operator{t: t, dir: t.TempDir(), s3: s3test.Start(t), sentAt: time.Now()}
+	for _, page := range []string{"operate.md", "backup.md", "audit-log.md"} {
+		guide, err := os.ReadFile("../../docs/table/" + page)
+		must(t, err)
+		o.guide += string(guide)
+	}
 	for _, name := range []string{"my-bucket", "new-bucket", "restored-bucket"} {
 		must(t, o.s3.Backend.CreateBucket(name))
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// The tests in this file follow "Back up" in docs/table/operate.md.
+// The tests in this file follow "Back up" in docs/table/backup.md.
 
 func TestRestoreFromBackup(t *testing.T) {
 	everything := []string{"flushed: whole", "unflushed: whole", "pending: whole"}
@@ -68,7 +68,7 @@ func TestRestoreFromBackup(t *testing.T) {
 }
 
 func TestDocumentedBackup(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/table/operate.md")
+	page, err := os.ReadFile("../../../docs/table/backup.md")
 	mustSucceed(t, err)
 	pattern := regexp.MustCompile("stopped server:\n\n```\n([^`]+)bin/sidenote table --dir restored\n```")
 	example := pattern.FindStringSubmatch(string(page))

@@ -104,7 +104,7 @@ func installOAuth2Proxy(t *testing.T) string {
 // readProxySetup returns the proxy's configuration and arguments from the manual, so that the test runs what users copy.
 func readProxySetup(t *testing.T) (config string, args []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/table/install.md")
+	page, err := os.ReadFile("../../../docs/table/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}
