@@ -130,17 +130,17 @@ func (p placement) isDefault() bool { return len(p.field.rules.Fields)+len(p.fie
 
 // exceptions are the places in which a value stays. The manual has each of them as a row of a table.
 var exceptions = map[string]func(p placement) bool{
-	"A phone number or an SSN as a number of JSON": func(p placement) bool {
+	"A phone number or an SSN that is a JSON number": func(p placement) bool {
 		return p.isNumber && (p.field.name == "ssn" || p.field.name == "phone")
 	},
-	"Without a rule, a credential in a tensor": func(p placement) bool {
+	"A credential in a tensor": func(p placement) bool {
 		return p.isDefault() && p.container == "tensors"
 	},
-	"Without a rule, a credential in prose, code or base64": func(p placement) bool {
+	"A credential in prose, code or base64": func(p placement) bool {
 		isCode := p.container == "yaml" || p.container == "python"
 		return p.isDefault() && (isCode || slices.Contains([]string{"prose", "fenced", "base64"}, p.nesting))
 	},
-	"Without a rule, a credential in a table or a form within a string": func(p placement) bool {
+	"A credential in a table or a form inside a string": func(p placement) bool {
 		return p.isDefault() && !p.isJSON && p.nesting != "body" && p.nesting != "upload"
 	},
 }
@@ -209,13 +209,13 @@ func TestSameVerdictInEveryContainer(t *testing.T) {
 }
 
 func TestManualListsEveryException(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/table/redaction.md")
+	manual, err := os.ReadFile("../../../docs/table/reference/redaction.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for exception := range exceptions {
 		if !strings.Contains(string(manual), "\n| "+exception+" |") {
-			t.Errorf("docs/table/redaction.md has no row %q", exception)
+			t.Errorf("docs/table/reference/redaction.md has no row %q", exception)
 		}
 	}
 }
