@@ -61,7 +61,7 @@ func renderCLI(out *bytes.Buffer) error {
 
 	shared := sharedFlags(commands)
 	out.WriteString("\n## Shared flags\n\n" +
-		"See also [how a command chooses its table](../install/README.md#choose-a-table).\n\n")
+		"See also [how a command chooses its table](../install/cli.md#choose-a-table).\n\n")
 	flagTable(shared).writeTo(out)
 
 	for _, command := range commands {

@@ -35,10 +35,10 @@ func renderMetrics(out *bytes.Buffer) error {
 
 	out.WriteString("## Sidecar\n\n" +
 		"The sidecar serves these at `:9082/metrics`. " +
-		"[Inside queue-proxy](../install/knative.md#differences-from-the-sidecar), " +
+		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
 		"they are among Knative's request metrics. " +
 		"The values of `reason` are listed under [lost events](delivery.md#lost-events), " +
-		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies). " +
+		"[filtered events](filtering.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies). " +
 		"The `type` of a [rule](../guides/redact.md#count-what-each-rule-changes) is `field`, `value`, `pattern` or `default`.\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
@@ -58,7 +58,7 @@ func renderMetrics(out *bytes.Buffer) error {
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_overruled_services"), "gauge",
 			"Knative Services for which a restriction of a LoggerBinding " +
-				"[is overruled](../guides/bind-services.md#when-a-team-yields), by `binding_namespace` and `binding`."},
+				"[is overruled](../concepts/bindings.md#when-a-teams-restrictions-are-overridden), by `binding_namespace` and `binding`."},
 		{code("sidenote_binding_unlogged_services"), "gauge",
 			"Knative Services that a binding selects and does not log, by `binding_namespace`, " +
 				"`binding` and [`reason`](../guides/check.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +

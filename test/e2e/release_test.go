@@ -106,9 +106,9 @@ func checkReleaseFiles(shell *pageShell) {
 		shell.expect("helm show chart "+chart+"-0.7.0.tgz", "appVersion: v0.7.0", "version: 0.7.0")
 	}
 	for _, platform := range []string{"linux_arm64", "darwin_arm64", "windows_amd64"} {
-		shell.expect("tar -tzf sidenote_0.6.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
+		shell.expect("tar -tzf sidenote_0.7.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
 		system, architecture, _ := strings.Cut(platform, "_")
-		shell.expect("grep purl.*parquet-go sidenote_0.6.0_"+platform+".cdx.json", "goos="+system, "goarch="+architecture)
+		shell.expect("grep purl.*parquet-go sidenote_0.7.0_"+platform+".cdx.json", "goos="+system, "goarch="+architecture)
 	}
 	for image := range strings.FieldsSeq(shell.mustRun("cat images.txt")) {
 		for _, platform := range []string{"linux/amd64", "linux/arm64"} {

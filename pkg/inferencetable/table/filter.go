@@ -71,7 +71,7 @@ func isFieldParameter(name string) bool {
 		name != WithoutParameter
 }
 
-// ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/table/search.md#filters has the
+// ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/table/reference/search.md#filters has the
 // grammar. A time without an offset is in the time zone of now. Conditions on the time become Since and Until, except
 // with [NotEqual]. It ignores no parameter, not even a blank one, because an erasure would then delete too much. The
 // error matches [ErrInvalid].

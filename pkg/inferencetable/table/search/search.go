@@ -179,7 +179,7 @@ func (t *Term) String() string {
 }
 
 // OccursIn reports whether a text in UTF-8 contains the term, other than by chance in a JSON number or in base64.
-// docs/table/erase.md#chance-matches specifies the rule.
+// docs/table/reference/erasure.md#chance-matches specifies the rule.
 func (t *Term) OccursIn(text string) bool {
 	return t.occursBy(t.phrase.findEnd, text)
 }
