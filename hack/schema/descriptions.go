@@ -33,7 +33,8 @@ var loggerDescriptions = map[string]string{
 	"delivery.retryAfterMax": "RetryAfterMax caps the delay that a 429 or 503 response can request with " +
 		"Retry-After, as an ISO 8601 duration. PT0S ignores the header. Defaults to PT20S.",
 	"delivery.deadLetterSink": "DeadLetterSink receives the events that could not be delivered to the sink. " +
-		"If it is not set, those events are lost.",
+		"If it is not set, the sidecar can make a last attempt with the sink, with a shortened body or without one. " +
+		"An event that still fails is lost.",
 	"resources.limits":   "Limits sets the sidecar container's limits for cpu, memory and ephemeral-storage.",
 	"resources.requests": "Requests sets the sidecar container's requests for cpu, memory and ephemeral-storage.",
 }

@@ -107,7 +107,8 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		"The memory limit for buffered events, in `bytes`. "+
 			"0 means about a quarter of the container's memory limit, up to 1 GiB, or 32 MiB if it has no limit.")
 	flags.StringVar(&c.SpoolDir, "spool-dir", c.SpoolDir,
-		"The `directory` to which undelivered events overflow when memory is low. Empty disables the spool.")
+		"The `directory` of the spool, to which the sidecar writes events that are still undelivered after two seconds, "+
+			"or sooner if memory is low. Empty disables the spool.")
 	flags.Var(boundedInt(&c.SpoolBytes, maxSpoolBytes), "spool-bytes",
 		"The maximum size of the spool on disk, in `bytes`. 0 means 1 GiB.")
 
