@@ -99,7 +99,11 @@ func readManifests(paths []string) (*manifest.Manifests, error) {
 	if len(manifests.Models) == 0 {
 		const problem = "no model in the manifests has a logger: add spec.predictor.logger to an InferenceService, " +
 			"or a LoggerBinding that selects a Knative Service"
-		return nil, errors.New(strings.Join(slices.Concat([]string{problem}, manifests.Warnings), "\n"))
+		lines := slices.Concat([]string{problem}, manifests.Warnings)
+		if len(manifests.Ignored) > 0 { // The kind or the apiVersion may be misspelled.
+			lines = append(lines, "These objects were ignored: "+strings.Join(manifests.Ignored, ", "))
+		}
+		return nil, errors.New(strings.Join(lines, "\n"))
 	}
 	return manifests, nil
 }

@@ -131,3 +131,18 @@ func TestFilesThatLogNothingAreRejected(t *testing.T) {
 		})
 	}
 }
+
+func TestMistakesInATriggerAreExplained(t *testing.T) {
+	const trigger = `{apiVersion: eventing.knative.dev/v1, kind: %s, metadata: {name: t},
+  spec: {broker: default, subscriber: {uri: %q}}}`
+	for manifest, want := range map[string]string{
+		fmt.Sprintf(trigger, "Triger", "http://localhost:8081"): "were ignored: Triger t",
+		fmt.Sprintf(trigger, "Trigger", "127.0.0.1:8081"):       "spec.subscriber.uri: must be an absolute URL",
+		fmt.Sprintf(trigger, "Trigger", "localhost:8081/path"):  "spec.subscriber.uri: must be an absolute URL",
+	} {
+		options := dev.Options{Files: []string{writeManifest(t, manifest)}, Once: true, Stdout: io.Discard, Stderr: io.Discard}
+		if err := dev.Run(t.Context(), options); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got the error %v, want one with %q", manifest, err, want)
+		}
+	}
+}

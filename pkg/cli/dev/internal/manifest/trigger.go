@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -45,6 +46,11 @@ func (m *Manifests) addTrigger(obj *object) error {
 	}
 	if trigger.Subscriber.Ref == nil && trigger.Subscriber.URI == "" {
 		return obj.fieldError("spec.subscriber", errors.New("must have a ref or a uri"))
+	}
+	// As in Knative, a uri can be relative only beside a ref.
+	uri, err := url.Parse(trigger.Subscriber.URI)
+	if trigger.Subscriber.Ref == nil && (err != nil || !uri.IsAbs() || uri.Host == "") {
+		return obj.fieldError("spec.subscriber.uri", errors.New("must be an absolute URL, such as http://localhost:8081"))
 	}
 
 	filters := spec.Filters
