@@ -223,7 +223,7 @@ spec:
                       be between 1 and 16777216, and at most one eighth of the sidecar''s
                       memory limit. Default: max-payload-bytes in the ConfigMap config-agent.
                       Without either, a large body is sent whole, and is shortened
-                      if the sink refuses it. See docs/reference/bodies.md for the
+                      if the sink rejects it. See docs/reference/bodies.md for the
                       sizes.'
                     format: int64
                     maximum: 16777216

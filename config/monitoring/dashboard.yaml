@@ -139,7 +139,7 @@ data:
         },
         {
           "id": 21, "title": "Age of the watermark", "type": "timeseries", "gridPos": {"x": 12, "y": 33, "w": 12, "h": 8},
-          "description": "Younger events do not count as missing yet. It is 10 minutes for a single server. With several, it grows until the others flush.",
+          "description": "Younger events are not yet treated as missing. It is 10 minutes for a single server. With several, it grows until the others flush.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
             {"refId": "A", "legendFormat": "{{namespace}}/{{server}}", "expr": "time() - max by (namespace, server) (sidenote_table_watermark_timestamp_seconds > 0)"}
@@ -178,7 +178,7 @@ data:
         },
         {
           "id": 12, "title": "Age of the oldest unflushed row", "type": "timeseries", "gridPos": {"x": 12, "y": 49, "w": 12, "h": 8},
-          "description": "It stays below the flush interval while flushes succeed.",
+          "description": "It remains below the flush interval while flushes succeed.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
             {"refId": "A", "legendFormat": "{{namespace}}/{{server}}: age", "expr": "max by (namespace, server) (sidenote_table_oldest_unflushed_row_age_seconds)"},

@@ -53,18 +53,20 @@ func renderMetrics(out *bytes.Buffer) error {
 	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
 	out.WriteString("\n## Controllers and webhook\n\n" +
 		"They serve these, and Knative's other metrics, at `:9090/metrics`. " +
-		"Only the leader reports `sidenote_binding_*`. Overruled and unlogged services appear only above 0.\n\n")
+		"Only the leader reports `sidenote_binding_*`. " +
+		"The series for overridden and unlogged services exist only while they are above 0.\n\n")
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_overruled_services"), "gauge",
 			"Knative Services for which a restriction of a LoggerBinding " +
-				"[is overruled](../concepts/bindings.md#when-a-teams-restrictions-are-overridden), by `binding_namespace` and `binding`."},
+				"[is overridden](../concepts/bindings.md#when-a-teams-restrictions-are-overridden), " +
+				"by `binding_namespace` and `binding`."},
 		{code("sidenote_binding_unlogged_services"), "gauge",
 			"Knative Services that a binding selects and does not log, by `binding_namespace`, " +
 				"`binding` and [`reason`](../guides/check.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
 				"itself, services that another binding governs, and rollouts in progress."},
 		{code("sidenote_inferenceservice_unlogged_services"), "gauge",
-			"Components of one of Sidenote's InferenceServices whose sink is refused, by " +
+			"Components of one of Sidenote's InferenceServices whose sink is not allowed, by " +
 				"`inferenceservice_namespace`, `inferenceservice` and `reason`."},
 		{code("sidenote_outdated_services"), "gauge",
 			"Knative Services that have [an outdated sidecar](../guides/bind-services.md#upgrade-the-sidecars) " +
@@ -76,7 +78,7 @@ func renderMetrics(out *bytes.Buffer) error {
 		{code("sidenote_settings_frozen_services"), "gauge",
 			"Knative Services whose sidecars reject new settings because their root key was lost."},
 		{code("sidenote_settings_withheld_total"), "counter",
-			"Polls refused because the API server did not confirm the cached settings."},
+			"Polls rejected because the API server did not confirm the cached settings."},
 		{code("kn_workqueue_depth"), "gauge", "Objects waiting to be reconciled."},
 		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
 	}.writeTo(out)

@@ -176,7 +176,7 @@ func TestWhenATeamYields(t *testing.T) {
 				return
 			}
 			c.assertEqual("message", c.bindingStatus("audit").Subjects[0].Message,
-				"this binding overrules redact in LoggerBinding rules")
+				"this binding overrides redact in LoggerBinding rules")
 			c.assertProblems(c.bindingStatus("rules").Subjects[0].Problems, "SubjectsBound/BanOverruled")
 			c.assertCondition("tags", apis.ConditionReady, "False", "without the attributes of this binding")
 		})

@@ -33,7 +33,7 @@ const takeoverTimeout = 4 * time.Second
 
 // These begin the warnings that limitWarnings puts first.
 const (
-	uncheckedWarning = "could not check whether this binding replaces, overrules or ends anything"
+	uncheckedWarning = "could not check whether this binding replaces, overrides or ends anything"
 	endsWarning      = "this change ends "
 )
 

@@ -28,9 +28,9 @@ const (
 
 // backlogExplanations has the cause in words, and its remedy, for each event.Backlog* cause.
 var backlogExplanations = map[string]string{
-	event.BacklogSettings:  `the sidecar has no settings from --settings-url yet; "sidenote check" names the cause`,
+	event.BacklogSettings:  `the sidecar has no settings from --settings-url yet; "sidenote check" reports the cause`,
 	event.BacklogRedaction: "redaction does not keep up; give the sidecar more CPU, or use fewer patterns or sampling",
-	event.BacklogCPU:       "the sidecar lacks the CPU time to build events; give it more CPU, or use sampling",
+	event.BacklogCPU:       "the sidecar does not have enough CPU time to build events; give it more CPU, or use sampling",
 	event.BacklogSink:      "the sink is down or too slow; repair or speed up the sink, or use sampling",
 }
 

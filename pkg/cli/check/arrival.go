@@ -81,7 +81,7 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 			results = append(results, caveat.about(name))
 		}
 		if missing := table.countMissingEvents(m); missing > 0 {
-			result := warningf("%s lacks %s of today and yesterday", name, strutil.Count(missing, "event"))
+			result := warningf("%s is missing %s of today and yesterday", name, strutil.Count(missing, "event"))
 			results = append(results, result.about(name).withRemedy(
 				"The page Models shows which of them the sidecar has lost. The others are in the Broker's backlog, or the "+
 					"Broker has dropped them. On Kafka, a rewind recovers those (docs/table/operate.md).\nsidenote ui -n %s", namespace))
@@ -103,7 +103,7 @@ func (t receivingTable) explainAbsence(s *Snapshot, m *Model, agents []*Agent, n
 		metrics := server.metrics()
 		accepted := metrics.lastEvent("accepted")
 		if metrics.lastEvent("unauthorized").After(accepted) || metrics.lastEvent("rejected").After(accepted) {
-			return failuref("%s that %s has refused", events, name).withRemedy(
+			return failuref("%s that %s has rejected", events, name).withRemedy(
 				"The log says why. Correct that, send a request, and check again.\nkubectl -n %s logs deploy/%s",
 				server.Namespace, server.Name)
 		}
@@ -115,11 +115,11 @@ func (t receivingTable) explainAbsence(s *Snapshot, m *Model, agents []*Agent, n
 	}
 	if !slices.ContainsFunc(t.servers, isSilent) {
 		return result.withRemedy("%sOther events arrive. Wait for the Broker's backlog, or look for a filter that was "+
-			"removed from the Trigger, which the Kafka Broker keeps in force. Then send a request, and check again.",
+			"removed from the Trigger, which the Kafka Broker continues to apply. Then send a request, and check again.",
 			s.meshAdvice(m))
 	}
 	return result.withRemedy(
-		"%sAdmit the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
+		"%sAllow the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
 			"Then send a request, and check again.\nkubectl -n %s describe networkpolicies",
 		s.meshAdvice(m), tablePortName, t.servers[0].Namespace)
 }

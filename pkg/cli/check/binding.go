@@ -230,7 +230,7 @@ func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
 		return []Result{okf("the namespace has the label %s=true", bindings.IncludeLabelKey)}
 	}
 
-	result := failuref("the namespace lacks the label %s=true", bindings.IncludeLabelKey)
+	result := failuref("the namespace does not have the label %s=true", bindings.IncludeLabelKey)
 	if m.binding == nil || m.binding.Namespace == "" {
 		// Do not fail: a ClusterLoggerBinding without selectors also matches namespaces that are not meant to be logged.
 		result = notLoggedf("%s", result.Message)

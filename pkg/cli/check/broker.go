@@ -158,7 +158,7 @@ func checkInMemoryBroker(s *Snapshot, broker *Broker, sink destination) Result {
 		return warningf("%s is in memory, only for evaluation, and has %d Triggers: "+
 			"while one subscriber fails, the others get duplicates", name, triggers).
 			withRemedy("Move to a durable Broker, such as Kafka's, which retries for each subscriber separately: " +
-				"see brokers.md#move-to-another-broker.")
+				"see docs/guides/brokers.md#move-to-another-broker.")
 	default:
 		return okf("%s is ready; it is in memory, so use it only for evaluation", name)
 	}

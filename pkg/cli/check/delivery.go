@@ -118,7 +118,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		return new(warningf("redaction does not keep up, so %s", describeBacklog(status)).
 			withRemedy("Give the sidecar more CPU, use fewer patterns in redact, or log less with sampling."))
 	case status.Backlog == event.BacklogCPU:
-		return new(warningf("the sidecar lacks the CPU time to build events, so %s", describeBacklog(status)).
+		return new(warningf("the sidecar does not have enough CPU time to build events, so %s", describeBacklog(status)).
 			withRemedy("Give the sidecar more CPU, or log less with sampling."))
 	case status.Shedding:
 		pending := strutil.Count(status.Pending(), "event")
@@ -136,7 +136,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	}
 
 	if cause := findLaterCause(s, m, failure); cause != "" {
-		return new(infof("%s; the step %s names the cause", result.Message, cause))
+		return new(infof("%s; the step %s reports the cause", result.Message, cause))
 	}
 	if mayBePassedOn(failure) && s.waitsForSubscribers(s.findBroker(s.sinkDestination(m))) {
 		result.Message += "; a subscriber of the Broker probably fails"
@@ -214,7 +214,7 @@ func describeFailing(agent *Agent) Result {
 func describeFailure(failure egress.Failure) string {
 	switch failure.Reason {
 	case egress.ReasonStatus:
-		return strings.TrimSpace(fmt.Sprintf("the sink answered %d %s", failure.Status, http.StatusText(failure.Status)))
+		return strings.TrimSpace(fmt.Sprintf("the sink returned %d %s", failure.Status, http.StatusText(failure.Status)))
 	case egress.ReasonTimeout:
 		return "the sink did not answer in time"
 	case egress.ReasonDNS:
@@ -270,7 +270,7 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case isDenied && broker != nil:
 		return deniedByBrokerRemedy(s, broker, failure)
 	case isDenied && server != nil && server.hasAuthorizedAll():
-		return "The table server has counted no refusal, so look for a proxy that denies the request."
+		return "The table server has rejected no event, so look for a proxy that denies the request."
 	case isDenied && server != nil:
 		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender."
 	case isDenied:

@@ -383,7 +383,7 @@ func (m *kserveModel) checkAgent(s *Snapshot, _ *Model) []Result {
 		if services := m.checkServices(s, m.running); m.deployment != nil && hasFailure(services) {
 			return services
 		}
-		return []Result{infof("KServe's own agent logs it, because %s lacks #sidenote", m.urlSource()).conclude()}
+		return []Result{infof("KServe's own agent logs it, because %s does not include #sidenote", m.urlSource()).conclude()}
 	}
 	if results := firstFinding(s, m.checkImages, m.checkRoutes, m.checkUnasked); results != nil {
 		return results
@@ -452,7 +452,7 @@ func (m *kserveModel) checkUnasked(*Snapshot) []Result {
 		return nil
 	}
 	return []Result{
-		failuref("KServe's own agent logs %s, whose URL lacks #sidenote", m.countPods(unasked)).
+		failuref("KServe's own agent logs %s, whose URL does not include #sidenote", m.countPods(unasked)).
 			withRemedy("Deploy each serving version of the model with #sidenote."),
 	}
 }

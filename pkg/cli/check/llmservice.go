@@ -219,7 +219,7 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 			withRemedy("A config with that name in the model's namespace hides the one in KServe's. Delete it, or add "+
 				"the sidecar to it:\nkubectl -n %s get llminferenceserviceconfig %s", s.Namespace, llmConfigName)
 	case isNamed:
-		result = okf("baseRefs names the config %s", llmConfigName)
+		result = okf("baseRefs lists the config %s", llmConfigName)
 	default:
 		result = okf("the model's spec or one of its configs adds the sidecar")
 	}
@@ -443,7 +443,7 @@ func (m *llmModel) checkConfigMap(s *Snapshot) []Result {
 	}
 	if m.lacksBroker(s) {
 		return []Result{
-			failuref("ConfigMap %s names no sink, and the default Broker needs Knative Eventing", llmConfigName).
+			failuref("ConfigMap %s specifies no sink, and the default Broker needs Knative Eventing", llmConfigName).
 				withRemedy("Add sink: {url: URL} to its settings:\n%s", editLLMSettings(s)),
 		}
 	}

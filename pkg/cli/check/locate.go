@@ -49,7 +49,7 @@ func locateTables(s *Snapshot) TableLocations {
 	receivers := s.ownSubscribers()
 	for _, m := range s.Models {
 		if len(m.Agents) > 0 && m.SinkRef == nil && m.Settings.Sink.URL == "" {
-			gap = cmp.Or(gap, fmt.Errorf("no readable object names the sink of %s", m))
+			gap = cmp.Or(gap, fmt.Errorf("no readable object specifies the sink of %s", m))
 		}
 		sink := newDestination(m.SinkRef, m.Settings.Sink.URL, s.Namespace)
 		receivers = append(receivers, sink)

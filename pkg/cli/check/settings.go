@@ -108,7 +108,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 				withRemedy("Its log says why:\n%s", readLog)
 		case settings.Off && findProblem(m.problems, v1beta1.SinkResolved) != nil:
 			// Only inform here, because the step "sink" reports the failure with its cause.
-			return infof("logging is off, because the controller refuses the sink")
+			return infof("logging is off, because the controller does not allow the sink")
 		case settings.Off:
 			return failuref("logging is off in the sidecar").
 				withRemedy("A change takes ten seconds to arrive. After that, read the sidecar's log:\n%s", readLog)

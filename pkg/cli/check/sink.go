@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-var unknownSink = skippedf("no readable object names the sink")
+var unknownSink = skippedf("no readable object specifies the sink")
 
 // needsSink skips a step if the model's sink is unknown.
 func needsSink(run func(*Snapshot, *Model) []Result) func(*Snapshot, *Model) []Result {

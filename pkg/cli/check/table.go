@@ -296,7 +296,7 @@ func describeTableDown(server *tableServer, name string) Result {
 		}
 		if claim.Status.Phase != corev1.ClaimBound {
 			return failuref("%s has no volume: PersistentVolumeClaim %s is %s", name, claimName, claim.Status.Phase).
-				withRemedy("See whether the cluster has a default StorageClass, and a node with room for the pod:\n"+
+				withRemedy("See whether the cluster has a default StorageClass, and a node with capacity for the pod:\n"+
 					"%s describe pvc %s", kubectl, claimName)
 		}
 	}
@@ -332,8 +332,8 @@ func checkTableAccess(s *Snapshot, m *Model, server *tableServer, name string) [
 		return nil
 	}
 
-	result := warningf("NetworkPolicy %s does not admit the model's pods to %s", blocking[0], name).
-		withRemedy("Add a NetworkPolicy in %s that admits the namespace %s to the port %s.",
+	result := warningf("NetworkPolicy %s does not allow the model's pods to reach %s", blocking[0], name).
+		withRemedy("Add a NetworkPolicy in %s that allows the namespace %s to reach the port %s.",
 			server.Namespace, s.Namespace, tablePortName)
 	isUnanswered := func(h egress.History) bool {
 		return h.IsFailing() && (h.LastError.Status == 0 || isProxyAnswer(s, server, h.LastError))
@@ -373,14 +373,14 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 
 	switch {
 	case metrics["volume_full"] > 0 && metrics["flushes_to_remote_storage"] > 0:
-		return failuref("%s refuses events, because its volume is full of unflushed rows", name).
+		return failuref("%s rejects events, because its volume is full of unflushed rows", name).
 			withRemedy("Fix any failing flush that the log names, or expand the claim %s:\n%s", server.Name, readLog)
 	case metrics["volume_full"] > 0:
-		return failuref("%s refuses events, because its volume is full", name).
+		return failuref("%s rejects events, because its volume is full", name).
 			withRemedy("Expand the claim %s, or shorten --retention, or delete old days:\nsidenote erase -n %s --until DATE",
 				server.Name, server.Namespace)
 	case isRefusing("unauthorized", http.StatusUnauthorized, http.StatusForbidden):
-		return failuref("%s refuses events whose sender it does not know", name).
+		return failuref("%s rejects events whose sender it does not know", name).
 			withRemedy("Give the sender its route, or allow it with --sender. The log says which:\n%s", readLog)
 	case isRefusing("rejected", http.StatusServiceUnavailable):
 		return failuref("%s cannot store events", name).withRemedy("The log says why:\n%s", readLog)
@@ -399,7 +399,7 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 		metrics.total("events_invalid_total")
 	if refused > 0 {
 		result.Status = Info
-		result.Message += fmt.Sprintf("; %d refused earlier", refused)
+		result.Message += fmt.Sprintf("; %d rejected earlier", refused)
 	}
 	return result
 }

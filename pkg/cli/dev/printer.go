@@ -368,7 +368,7 @@ func formatMissingFields(m *model, event *cloudevents.Event) string {
 func (p *eventPrinter) warnOfMissingFields(event *cloudevents.Event) {
 	m := p.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
 	if missing := formatMissingFields(m, event); missing != "" {
-		fmt.Fprintf(p.options.Stderr, "Warning: an answer of %s lacks %s\n", m.Name, missing)
+		fmt.Fprintf(p.options.Stderr, "Warning: an answer of %s does not include %s\n", m.Name, missing)
 	}
 }
 

@@ -42,8 +42,8 @@ events arrive, run "sidenote check".
 With -f, it lists the Knative Services that the bindings in a file would change.
 A ClusterLoggerBinding implies -A.
 
-The exit status is 2 if the list may be incomplete, for example for want of a
-permission, 1 if the bindings of -f would end anything, and otherwise 0.`
+The exit status is 2 if the list may be incomplete, for example because a permission
+is missing, 1 if the bindings of -f would end anything, and otherwise 0.`
 
 const listExample = `  # List all models of the cluster:
   sidenote list -A
@@ -149,7 +149,7 @@ func printInventory(cmd *cobra.Command, inventory *Inventory, format outputflag.
 		err = inventory.WriteText(cmd.OutOrStdout(), namespace == "")
 	}
 	if err == nil && len(inventory.Gaps) > 0 {
-		return errors.New("the list may lack models or restrictions:\n  " + strings.Join(inventory.Gaps, "\n  "))
+		return errors.New("the list may be missing models or restrictions:\n  " + strings.Join(inventory.Gaps, "\n  "))
 	}
 	return err
 }

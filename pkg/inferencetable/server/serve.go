@@ -103,8 +103,8 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	add(func() error { return s.servePort(ctx, ctx, portUI, listeners.UI, s.UIHandler(listeners.UIGuard)) })
 	if listeners.TeamUI != nil {
 		if listeners.TeamUserHeader == "" {
-			s.options.Logger.Warn("the record of reads names nobody who uses the team UI: " +
-				"let its proxy name the user in a header, and set --team-user-header")
+			s.options.Logger.Warn("the audit log does not identify the users of the team UI: " +
+				"let its proxy pass the user's name in a header, and set --team-user-header")
 		}
 		add(func() error { return s.servePort(ctx, ctx, portTeamUI, listeners.TeamUI, s.teamUIHandler(listeners)) })
 	}

@@ -150,7 +150,7 @@ func (l *Listener) admit(newcomer *conn, now time.Time) (victim *conn) {
 	victim = chooseVictim(l.conns, newcomer, now)
 	l.dropped++
 	l.warnings.Do(func() {
-		l.options.Logger.Warn("connection limit reached; closing connections to make room for new ones",
+		l.options.Logger.Warn("connection limit reached; closing connections to accept new ones",
 			zap.Stringer("address", l.Addr()),
 			zap.Stringer("client", victim.source.addr),
 			zap.Int("clientConnections", victim.source.open),

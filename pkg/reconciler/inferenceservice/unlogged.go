@@ -39,7 +39,7 @@ func exportUnlogged(lister v1beta1listers.InferenceServiceLister) error {
 		return nil
 	}
 	_, err := otel.Meter("sidenote").Int64ObservableGauge("sidenote.inferenceservice.unlogged_services",
-		metric.WithDescription("Number of components of an InferenceService whose sink is refused."),
+		metric.WithDescription("Number of components of an InferenceService whose sink is not allowed."),
 		metric.WithInt64Callback(observe))
 	return err
 }

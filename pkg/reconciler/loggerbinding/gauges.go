@@ -42,7 +42,7 @@ func (r *Reconciler) exportGauges(ctx context.Context, impl *controller.Impl, in
 	unlogged, unloggedErr := meter.Int64ObservableGauge("sidenote.binding.unlogged_services",
 		metric.WithDescription("Number of Knative Services that a binding selects and does not log."))
 	overruled, overruledErr := meter.Int64ObservableGauge("sidenote.binding.overruled_services",
-		metric.WithDescription("Number of Knative Services for which a restriction of a LoggerBinding is overruled."))
+		metric.WithDescription("Number of Knative Services for which a restriction of a LoggerBinding is overridden."))
 	if err := errors.Join(unloggedErr, overruledErr); err != nil {
 		logging.FromContext(ctx).Fatalw("Failed to create the gauges of bindings", "error", err)
 	}

@@ -172,7 +172,7 @@ func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, mat
 		}
 	}
 	for _, restriction := range match.Decision.Overruled {
-		addMessage("this binding overrules " + restriction.String())
+		addMessage("this binding overrides " + restriction.String())
 	}
 }
 

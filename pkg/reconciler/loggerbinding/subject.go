@@ -133,7 +133,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		// The user must act only if spec.traffic names the older Revision. Otherwise its traffic moves to the latest
 		// Revision once that is ready.
 		if revision.IsPinned {
-			result.message = "spec.traffic names the old Revision, so " + revision.Remedy()
+			result.message = "spec.traffic specifies the old Revision, so " + revision.Remedy()
 		}
 		break
 	}
@@ -307,7 +307,7 @@ func (s *subject) hasFailedWithOtherImage() bool {
 
 // explainRefusal quotes an error of the API server in one line. Kyverno's errors span several.
 func explainRefusal(refusal error) error {
-	return fixable.Errorf("the API server refuses the sidecar: %s", strings.Join(strings.Fields(refusal.Error()), " ")).
+	return fixable.Errorf("the API server rejects the sidecar: %s", strings.Join(strings.Fields(refusal.Error()), " ")).
 		WithRemedy("meet the policy with the logger's resources or the ConfigMap config-agent, or exempt the container %s",
 			v1beta1.AgentContainerName)
 }

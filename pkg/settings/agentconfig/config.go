@@ -51,7 +51,7 @@ type Config struct {
 	// DialOnlyTarget sends every request to Target itself. Only KServe's arguments and "sidenote dev" set this field.
 	DialOnlyTarget bool
 	// Injected says that the control plane has added the agent to a Knative Service, behind queue-proxy. A model server
-	// that listens only on loopback then stays closed to other pods.
+	// that listens only on loopback then remains closed to other pods.
 	Injected bool
 	// Listen is the IP address that Port binds to. The default is the loopback address. Empty means all
 	// interfaces.
@@ -98,7 +98,7 @@ type Config struct {
 
 	// BufferBytes limits the memory used for events. 0 derives the limit from the container's memory limit.
 	BufferBytes int64
-	// SpoolDir is the directory to which undelivered events overflow when memory is low. Empty disables the spool.
+	// SpoolDir is the directory to which undelivered events are written. Empty disables the spool.
 	SpoolDir string
 	// SpoolBytes limits the size of the spool on disk. 0 means 1 GiB.
 	SpoolBytes int64

@@ -72,7 +72,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		settings.metadata.AddArgument)
 	flags.StringVar(&c.SettingsURL, "settings-url", c.SettingsURL,
 		"The `URL` to poll for dynamic settings, which replace --settings. "+
-			"A file URL, such as file:///etc/sidenote/settings, replaces only the fields that the file names.")
+			"A file URL, such as file:///etc/sidenote/settings, replaces only the fields that the file specifies.")
 	flags.StringVar(&c.SettingsRoot, "settings-root", c.SettingsRoot,
 		"The controller's public root `key`. Settings from an http or https --settings-url are verified with this key.")
 
@@ -81,7 +81,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 			"With a loopback address, the address that the client used is tried first.")
 	flags.BoolVar(&c.Injected, "injected", c.Injected,
 		"Set by the control plane for a sidecar behind Knative's queue-proxy. "+
-			"A model server that listens only on loopback then stays closed to other pods.")
+			"A model server that listens only on loopback then remains closed to other pods.")
 	flags.StringVar(&c.Listen, "listen", c.Listen,
 		"The IP `address` that --port binds to. Empty means all interfaces.")
 	flags.Var(boundedInt(&c.Port, maxPort), "port",

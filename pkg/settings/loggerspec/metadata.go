@@ -218,10 +218,11 @@ func (r *metadataResolver) addListed(entries []metadataEntry) {
 				r.addEntry(entry)
 			} else if entry.amendment != "" || loggerCount <= metadata.MaxAttributes {
 				r.problems = append(r.problems, Problem{
-					Fields:  []string{r.fieldPath(entry.position)},
-					Reason:  AttributeMissing,
-					Message: fmt.Sprintf("%s: the logger and its amendments exceed %d attributes", entry, metadata.MaxAttributes),
-					Remedy:  "list fewer attributes",
+					Fields: []string{r.fieldPath(entry.position)},
+					Reason: AttributeMissing,
+					Message: fmt.Sprintf("%s: the logger and its bindings with effect Amend exceed %d attributes",
+						entry, metadata.MaxAttributes),
+					Remedy: "list fewer attributes",
 				})
 			}
 		})

@@ -92,7 +92,7 @@ type EventSpec struct {
 	// media, an LLM's log probabilities and a chat's older messages, or not at all, and the attribute "omitted" says
 	// which. Must be between 1 and 16777216, and at most one eighth of the sidecar's memory limit.
 	// Default: max-payload-bytes in the ConfigMap config-agent. Without either, a large body is sent whole, and is
-	// shortened if the sink refuses it. See docs/reference/bodies.md for the sizes.
+	// shortened if the sink rejects it. See docs/reference/bodies.md for the sizes.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=16777216

@@ -36,7 +36,8 @@ type Source struct {
 	// follows the rules of header.
 	// +optional
 	Baggage string `json:"baggage,omitempty" yaml:"baggage,omitempty"`
-	// ResponseHeader is like header, for a header or a trailer of the response. The request event lacks the attribute.
+	// ResponseHeader is like header, for a header or a trailer of the response. The request event does not include
+	// the attribute.
 	// +optional
 	ResponseHeader string `json:"responseHeader,omitempty" yaml:"responseHeader,omitempty"`
 	// ResponseField is like field, for a JSON response or the merged form of an LLM's stream. The request event lacks the
@@ -96,7 +97,7 @@ func (s Source) Validate() error {
 	case s.Scale < 0:
 		return fixable.Errorf("scale must be at least 1").WithRemedy("use a factor such as 1000")
 	case s.Baggage != "" && ValidateHeader(s.Baggage) != nil: // A key has the syntax of a header's name.
-		return fixable.Errorf("baggage key %q is malformed or names a credential", s.Baggage).
+		return fixable.Errorf("baggage key %q is malformed or refers to a credential", s.Baggage).
 			WithRemedy("use the key of one member, such as tenant or user.id")
 	case s.Path() != "":
 		return validatePath(s.Path(), s.ResponseField != "")

@@ -261,7 +261,7 @@ tests:
     exp_alerts: &oneLoss
     - exp_labels: {namespace: logs, model_namespace: team-a, service: chat, severity: warning}
       exp_annotations:
-        summary: The inference table lacks events of team-a/chat.
+        summary: The inference table is missing events of team-a/chat.
         description: 76 events were found missing in the last hour. Retries have not brought them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenoteeventsmissing
   - {alertname: SidenoteEventsMissing, eval_time: 100m, exp_alerts: *oneLoss}

@@ -55,7 +55,7 @@ func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset in
 		return err
 	})
 	if reason, isRefused := lastingRefusals[errorCode(err)]; isRefused {
-		return fmt.Errorf("the bucket refuses the file with %s, because %s", errorCode(err), reason)
+		return fmt.Errorf("the bucket rejects the file with %s, because %s", errorCode(err), reason)
 	}
 	if err != nil && !isNotFound(err) && !errors.Is(err, context.DeadlineExceeded) {
 		// The read may have failed because a shorter object replaced this version. Each cloud reports an out-of-range read

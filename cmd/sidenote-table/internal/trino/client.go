@@ -206,7 +206,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	} else if request, isNetwork := errors.AsType[*url.Error](err); isNetwork {
 		reason = request.Err.Error() // The URL gives access to the result.
 	} else if response, isHTTP := errors.AsType[*driver.ErrQueryFailed](err); isHTTP {
-		reason = fmt.Sprintf("it answered %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+		reason = fmt.Sprintf("it returned %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	return fmt.Errorf("%w: query Trino at %s: %s", table.ErrUnavailable, c.host, reason)
 }

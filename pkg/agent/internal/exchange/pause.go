@@ -150,7 +150,7 @@ func (w *worker) relievePause(p *pause) {
 func (w *worker) releaseBody(job *eventJob) {
 	defer func() {
 		if recover() != nil {
-			w.panics.Log("recovered from a panic while giving up a body")
+			w.panics.Log("recovered from a panic while omitting a body")
 		}
 	}()
 

@@ -24,7 +24,7 @@ import (
 const (
 	// SubjectsBound: every selected Knative Service is running with the sidecar or, depending on rollout, is waiting for
 	// the next change to its template. status.waiting counts the latter. It is false while a sidecar cannot apply the
-	// binding, for example because the sidecar lacks the current root key or the token for the sink. A service
+	// binding, for example because the sidecar does not have the current root key or the token for the sink. A service
 	// that another binding logs to the same sink does not count, unless only this binding sets usageEvents. For a
 	// binding that amends, it is true if the amendment holds for every selected service that is logged.
 	SubjectsBound apis.ConditionType = "SubjectsBound"

@@ -107,7 +107,7 @@ func (c *Comparison) explainMissingSide(pair *Pair, subject string) {
 	if pair.Baseline.firstRequest.IsZero() {
 		missing = pair.Baseline
 		pair.obstacle = fmt.Sprintf("the baseline %q has never logged a request, or none for over a day: check its name. "+
-			"If it runs without the sidecar, skip the gate for this rollout", missing.Value)
+			"If it runs without the sidecar, skip the canary analysis for this rollout", missing.Value)
 	}
 	pair.Summary = c.describeMissing(
 		fmt.Sprintf("%q has logged no matching request in this period, or in the day before", missing.Value))

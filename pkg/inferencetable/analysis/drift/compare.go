@@ -126,10 +126,10 @@ func (r *Report) conclude(columns int) {
 		r.Notes = append(r.Notes, "There are no reference rows to compare with.")
 	case !r.VariationKnown && r.ReferencePeriods >= MinDays:
 		r.Notes = append(r.Notes, fmt.Sprintf("Ordinary variation is unknown, because fewer than %d earlier days have %d "+
-			"rows in these hours. An ordinary change may count as drift, so choose a longer period.", MinDays, minDayRows))
+			"rows in these hours. An ordinary change may be reported as drift, so choose a longer period.", MinDays, minDayRows))
 	case !r.VariationKnown:
 		r.Notes = append(r.Notes, fmt.Sprintf(
-			"Ordinary variation is unknown without %d days of history, so an ordinary change may count as drift.",
+			"Ordinary variation is unknown without %d days of history, so an ordinary change may be reported as drift.",
 			MinDays))
 	}
 	if verdicts[TooFewRows] > 0 && r.ReferenceRows > 0 {

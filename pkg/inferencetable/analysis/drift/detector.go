@@ -131,7 +131,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 			"Choose a longer period, or select one weight with a filter on sampled_rate.")
 	}
 	if unsampled > 0 {
-		result.Notes = append(result.Notes, fmt.Sprintf("The logger samples bodies, so only %s requests can be compared.",
+		result.Notes = append(result.Notes, fmt.Sprintf("The sidecar samples bodies, so only %s requests can be compared.",
 			format.Part(total, total+unsampled)))
 	}
 	result.addNotes(omitted)
@@ -321,7 +321,7 @@ func (r *Result) addNotes(omitted map[string]int) {
 		r.Notes = append(r.Notes, "Columns of the reference that match no feature: "+listNames(r.UnmatchedColumns)+".")
 	}
 	if len(r.UnmatchedFeatures) > 0 {
-		r.skip("Not compared, because the reference lacks them: " + listNames(r.UnmatchedFeatures) + ".")
+		r.skip("Not compared, because the reference does not include them: " + listNames(r.UnmatchedFeatures) + ".")
 	}
 }
 

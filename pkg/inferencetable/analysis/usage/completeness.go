@@ -233,7 +233,8 @@ func (r *Report) TotalCaveats() []string {
 		service := strutil.Preview(path.Join(m.Namespace, m.Service))
 		counts = append(counts, fmt.Sprintf("%s to %s on %s", strutil.Count(m.Requests, "request"), service, m.Day))
 	}
-	return append(slices.Clip(r.hops.caveats), "The total is an estimate. It lacks what overloaded sidecars have shed, "+
+	return append(slices.Clip(r.hops.caveats), "The total is an estimate. "+
+		"It does not include what overloaded sidecars have shed, "+
 		"counted for whole UTC days and all teams: "+strutil.JoinFirst(counts, maxDays)+".")
 }
 

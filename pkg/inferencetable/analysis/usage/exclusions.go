@@ -64,14 +64,14 @@ func (r *reportBuilder) checkExclusions(ctx context.Context, querier table.Queri
 		lacksRequests := int64(gone.Exchanges) > stays.Weight
 		switch {
 		case !lacksRequests && isExact && gone.Sums[0].Total > stays.Sums[0].Total:
-			warn("The total may be too low, because more tokens are left out at %s than stay at %s.",
+			warn("The total may be too low, because more tokens are left out at %s than are counted at %s.",
 				describeTraffic(hops.leftOut), describeTraffic(hops.kept))
 		case !lacksRequests:
 		case len(hops.kept) == 0, slices.Equal(hops.leftOut.Origins(), hops.kept.Origins()):
 			warn("The total may be too low, because no other hop has the requests that are left out at %s.",
 				describeTraffic(hops.leftOut))
 		default:
-			warn("The total may be too low, because more requests are left out at %s than stay at %s.",
+			warn("The total may be too low, because more requests are left out at %s than are counted at %s.",
 				describeTraffic(hops.leftOut), describeTraffic(hops.kept))
 		}
 	}

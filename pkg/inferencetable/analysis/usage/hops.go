@@ -137,7 +137,8 @@ func (r *Report) hopWarnings() []string {
 }
 
 func (r *Report) describeHops() string {
-	return fmt.Sprintf("The outer hop is %s, and the inner hop is %s.", r.hops.choices[0].Traffic, r.hops.choices[1].Traffic)
+	return fmt.Sprintf("The calling service is %s, and the called service is %s.",
+		r.hops.choices[0].Traffic, r.hops.choices[1].Traffic)
 }
 
 // describeTraffic returns a phrase such as "prod/gateway (50 requests, 4,000 tokens)".

@@ -26,7 +26,7 @@ func (r *Report) Warnings() []string {
 		noun = "hop"
 	}
 	if len(r.Unreadable) > 0 {
-		warn("The report lacks the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
+		warn("The report does not include the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
 	}
 	if r.UnsearchedWarning != "" {
 		warn("%s", r.UnsearchedWarning)

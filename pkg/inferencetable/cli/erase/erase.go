@@ -389,7 +389,7 @@ func (r *erasureReport) printRemains(out io.Writer) {
 
 func (r *erasureReport) printAnonymous(out io.Writer) {
 	if len(r.total.Anonymous) > 0 {
-		fmt.Fprintln(out, "Anonymous requests remain, which lack the user, session or attribute that you erase by:")
+		fmt.Fprintln(out, "Anonymous requests remain, which do not have the user, session or attribute that you erase by:")
 	}
 	for _, rows := range r.total.Anonymous {
 		fmt.Fprintf(out, "  %s of service %q", strutil.Count(rows.Exchanges, "request"), rows.Service)
@@ -411,7 +411,8 @@ func (r *erasureReport) check(request erasure.Request) error {
 	}
 	errs := []error{tableclient.UnreadableFilesError(r.total.Unreadable)}
 	if exceedsCopy {
-		errs = append(errs, errors.New("more was erased than copied: the copy lacks what arrived after it was written"))
+		errs = append(errs, errors.New("more was erased than copied: "+
+			"the copy does not include what arrived after it was written"))
 	}
 	if r.left.Total() > 0 {
 		errs = append(errs, fmt.Errorf("the erasure is incomplete: the filter still matches %s. Erase again, and "+

@@ -82,7 +82,7 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"maximum `number` of requests to replay, oldest first. By default all are replayed")
 	flags.BoolVar(&f.allowsSameModel, "to-same-model", false,
 		"allow --to to be the model that served the recorded requests. By default such requests are skipped, "+
-			"unless --as-model names another model")
+			"unless --as-model specifies another model")
 	flags.StringArrayVar(&f.allowedPaths, "path", nil,
 		"also replay the POST requests to this exact `path`, such as /predict. Can be repeated. "+
 			"By default only the inference paths of known APIs are replayed")
@@ -109,13 +109,13 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"timeout for each request, such as 30s, including its retries (see --max-wait)")
 	flags.DurationVar(&f.maxWait, "max-wait", replay.DefaultMaxRetryWait,
 		"how long a request may wait in total to be sent again, if the model answers 429, or 503 with Retry-After. "+
-			"After that it counts as failed. With 0, no request is sent again")
+			"After that it is treated as failed. With 0, no request is sent again")
 
 	flags.StringVar(&f.tolerance, "tolerance", "0.01%",
-		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction. "+
+		"relative difference up to which floating-point results are treated as equal, as a `percentage` or a fraction. "+
 			"For embeddings it is the cosine distance, and at least 0.1%")
 	flags.Float64Var(&f.absoluteTolerance, "absolute-tolerance", replay.DefaultAbsoluteTolerance,
-		"absolute `difference` up to which floating-point results count as equal. Whole numbers have no tolerance")
+		"absolute `difference` up to which floating-point results are treated as equal. Whole numbers have no tolerance")
 	flags.StringSliceVar(&f.ignoredFields, "ignore", nil,
 		"comma-separated JSON `fields` of the responses to exclude from the comparison, such as request.id,request.time")
 	flags.StringVar(&f.maxChanged, "max-changed", "0%",

@@ -30,7 +30,7 @@ type missingColumnError struct {
 func (e *missingColumnError) Error() string {
 	problem := "it is a list of requests"
 	if e.column != "" {
-		problem = fmt.Sprintf("the header lacks the column %.100q", e.column)
+		problem = fmt.Sprintf("the header does not include the column %.100q", e.column)
 	}
 	isScore := func(name string) bool { return strings.EqualFold(name, table.ScorePrefix+e.column) }
 	added := slices.DeleteFunc(addedColumns(e.header, e.attributes), isExplanation)

@@ -59,10 +59,10 @@ Its explanation is in the column NAME_explanation, or with a single --column als
 in the column explanation.
 
 The exit status is 1 if an ID matches no request, or several. The server keeps
-such a score hidden for up to 14 days, in case its request still arrives.
+that score hidden for up to 14 days, in case its request still arrives.
 
 If you run several table servers, identify the request by its correlation ID. With
-a response or request ID, the score stays hidden until the request is older than
+a response or request ID, the score is hidden until the request is older than
 the servers' flush interval, which is one hour by default.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"

@@ -54,7 +54,7 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 			"To end a retention without an alert, give an empty value")
 	flags.StringVar(&o.bodyRetention, "body-retention", "",
 		"number of `days` after which bodies and the explanations of scores are deleted, such as 30d. Usage reports "+
-			"that search for no words stay the same. It must be shorter than --retention")
+			"that search for no words do not change. It must be shorter than --retention")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
@@ -104,7 +104,7 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
 	flags.StringVar(&o.userHeader, "team-user-header", "",
-		"`header` in which --team-proxy names the user, such as X-Forwarded-Email, for the record of reads in the log. "+
+		"`header` in which --team-proxy passes the user's name, such as X-Forwarded-Email, for the audit log. "+
 			"A request without it gets 403")
 	flags.StringVar(&o.teamUIURL, "team-ui-url", "",
 		"external `URL` of the team UI, such as https://ml.example.com/sidenote/. The proxy must pass the path on. "+

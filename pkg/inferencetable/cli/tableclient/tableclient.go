@@ -71,7 +71,7 @@ func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querie
 			advice += " --where " + strutil.ShellWord(table.WithoutParameter+"="+exclusion.String())
 		}
 		fmt.Fprintln(stderr, "Warning: Requests appear twice or more, because several hops have logged them, such as a "+
-			"gateway and its model. To leave out the outer hops, add"+advice)
+			"gateway and its model. To leave out the calling services, add"+advice)
 	}
 	for _, warning := range mix.IDWarnings() {
 		fmt.Fprintln(stderr, "Warning:", warning)

@@ -48,7 +48,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Use:   "ui",
 		Short: "Open the web UI of the inference table in a cluster",
 		Long: `Serve the web UI of a namespace's table on this machine, and open it in a browser.
-The URL contains an access token, which stays valid when the table server
+The URL contains an access token, which remains valid when the table server
 restarts. The token does not permit erasure. Press Ctrl-C to stop.`,
 		Example: `  # Open the table of the namespace team-a:
   sidenote ui -n team-a
@@ -129,7 +129,8 @@ func (o *uiOptions) findServer(ctx context.Context, stderr io.Writer) (tableclie
 		fmt.Fprintf(stderr, "Note: the web UI shows all namespaces of this table, not only %s\n", found.Namespace)
 	}
 	if info.Servers > 1 || len(names) > 1 {
-		fmt.Fprintf(stderr, "Note: this is the web UI of %s, which lacks what the other servers have not flushed yet. "+
+		fmt.Fprintf(stderr, "Note: this is the web UI of %s, "+
+			"which does not show what the other servers have not flushed yet. "+
 			"Choose another with --server, or search all with sidenote find\n", server.Name)
 	}
 	return server, nil

@@ -119,7 +119,7 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
-		s.logger.Warn("cannot reach the bucket; rows stay in the head until it is available", zap.Error(err))
+		s.logger.Warn("cannot reach the bucket; rows are kept in the head until it is available", zap.Error(err))
 	}
 	return s.Server.Serve(ctx, listeners)
 }

@@ -69,7 +69,7 @@ func (g grant) admit(claimed string) (string, *refusalError) {
 	case claimed == "" && len(g.namespaces) == 1:
 		return g.namespaces[0], nil
 	case claimed == "":
-		message = fmt.Sprintf("%s carries several namespaces, and the event names none: set its attribute namespace",
+		message = fmt.Sprintf("%s carries several namespaces, and the event specifies none: set its attribute namespace",
 			g.holder)
 	case !namespacePattern.MatchString(claimed):
 		// The value is untrusted, so it is not logged.

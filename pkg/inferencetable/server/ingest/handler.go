@@ -244,7 +244,7 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		h.metrics.recordUnauthorized(h.options.Now(), refusal.reason)
 		h.streak.add(h.options.Now(), "was not authorized: "+refusal.message)
 		if h.refusals.allow(refusal, h.options.Now()) {
-			h.options.Logger.Warn("refused an event; more of this kind are only counted for a minute",
+			h.options.Logger.Warn("rejected an event; more of this kind are only counted for a minute",
 				zap.String("reason", refusal.reason), zap.String("peer", r.RemoteAddr), zap.Error(refusal))
 		}
 		http.Error(w, refusal.message, refusal.status)

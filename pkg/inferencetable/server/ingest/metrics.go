@@ -24,7 +24,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 	factory := promauto.With(registerer)
 	invalid := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "sidenote_table_events_invalid_total",
-		Help: "Total number of events refused with a status that senders do not retry, " +
+		Help: "Total number of events rejected with a status that senders do not retry, " +
 			"by reason: malformed or too_large.",
 	}, []string{"reason"})
 	lastEvent := factory.NewGaugeVec(prometheus.GaugeOpts{
@@ -65,7 +65,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		tooLarge: invalid.WithLabelValues("too_large"),
 		unauthorized: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "sidenote_table_events_unauthorized_total",
-			Help: "Total number of events refused because their sender may not deliver them, " +
+			Help: "Total number of events rejected because their sender may not deliver them, " +
 				"by reason: route, token, subject or namespace.",
 		}, []string{"reason"}),
 	}

@@ -101,5 +101,5 @@ func (h *Handler) Refusal() string {
 	if s.count == 0 || isBrief {
 		return ""
 	}
-	return fmt.Sprintf("It has refused %s in a row. The last one %s.", strutil.Count(s.count, "event"), s.explanation)
+	return fmt.Sprintf("It has rejected %s in a row. The last one %s.", strutil.Count(s.count, "event"), s.explanation)
 }

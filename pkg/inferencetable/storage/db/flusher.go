@@ -157,7 +157,7 @@ func (f *flusher) run(ctx context.Context) {
 			segmentClosed = f.segmentClosed
 			retryDelay = minRetryDelay
 		} else {
-			f.options.Logger.Error("failed to flush; the rows stay in the head",
+			f.options.Logger.Error("failed to flush; the rows are kept in the head",
 				zap.Duration("retryIn", retryDelay), zap.Error(err))
 			retry = time.After(retryDelay)
 			retryDelay = min(2*retryDelay, maxRetryDelay)

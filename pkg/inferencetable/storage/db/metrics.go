@@ -48,7 +48,7 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 		isFull = 1
 	}
 	gauge("sidenote_table_volume_full", isFull,
-		"Whether the server refuses events, because its volume has only the room that flushes and deletions need.")
+		"Whether the server rejects events, because its volume has only the space that flushes and deletions need.")
 	var isRemote float64
 	if db.options.Location != (objstore.Location{}) {
 		isRemote = 1
@@ -79,7 +79,7 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 	counter("sidenote_table_flushes_total", s.flushes,
 		"Total number of head segments that were flushed to Parquet files.")
 	counter("sidenote_table_flush_failures_total", s.flushFailures,
-		"Total number of flushes that failed. Their rows stay in the head, and the flush is retried.")
+		"Total number of flushes that failed. Their rows are kept in the head, and the flush is retried.")
 	counter("sidenote_table_merges_total", s.merges,
 		"Total number of Parquet files that compaction has written by merging smaller files.")
 	counter("sidenote_table_compaction_failures_total", s.compactionFailures,

@@ -232,7 +232,7 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 // drain flushes all rows and completes an interrupted merge, so that other programs see each row once after shutdown.
 func (t *plainTable) drain(ctx context.Context) error {
 	if err := t.flusher.flush(ctx); err != nil {
-		return fmt.Errorf("unflushed rows stay in %s until the next start: %w", t.options.Dir, err)
+		return fmt.Errorf("unflushed rows are kept in %s until the next start: %w", t.options.Dir, err)
 	}
 	t.compactor.completeInterrupted(ctx)
 	return nil

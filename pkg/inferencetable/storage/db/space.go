@@ -173,7 +173,7 @@ func (g *spaceGuard) measureLargestFile() int64 {
 		objects, err := bucket.List(ctx, "")
 		if err != nil {
 			g.options.Logger.Error(
-				"failed to list the volume, so the room for deletions is estimated: fix the cause, or expand the volume",
+				"failed to list the volume, so the space for deletions is estimated: fix the cause, or expand the volume",
 				zap.Error(err))
 			return g.largestFile
 		}

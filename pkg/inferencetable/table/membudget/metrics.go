@@ -38,7 +38,7 @@ func newMetrics(registerer prometheus.Registerer, sizeBytes int64, cachedBytes f
 		}, []string{"kind"}),
 		refusals: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "sidenote_table_memory_refusals_total",
-			Help: "Total number of times that a request was refused memory, by kind: ingest or read.",
+			Help: "Total number of times that a request was denied memory, by kind: ingest or read.",
 		}, []string{"kind"}),
 		evictions: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_memory_evictions_total",

@@ -28,7 +28,7 @@ func (s *Server) registerMetrics() error {
 			return nil
 		}))
 	_, withheldErr := meter.Int64ObservableCounter("sidenote.settings.withheld",
-		metric.WithDescription("Number of polls refused because the API server did not confirm the cached settings."),
+		metric.WithDescription("Number of polls rejected because the API server did not confirm the cached settings."),
 		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
 			observer.Observe(s.withheld.Load())
 			return nil

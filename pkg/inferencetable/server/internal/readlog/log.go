@@ -54,7 +54,7 @@ func (l *Log) Wrap(next http.Handler, proxy netip.Prefix, userHeader string) htt
 			// Keep all values, because a proxy may add its own to the client's.
 			rec.reader = strings.Join(r.Header.Values(userHeader), ", ")
 			if strings.Trim(rec.reader, ", \t") == "" {
-				const message = "the header %s is missing or empty: the proxy must name the user in it, for the record of reads"
+				const message = "the header %s is missing or empty: the proxy must pass the user's name in it, for the audit log"
 				http.Error(w, fmt.Sprintf(message, userHeader), http.StatusForbidden)
 				return
 			}

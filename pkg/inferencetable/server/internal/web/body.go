@@ -218,7 +218,7 @@ func describeOmission(noun, reason string) string {
 	case table.OmittedExpired:
 		return "The " + noun + " has expired."
 	case table.OmittedSampling:
-		return "The " + noun + " was not logged, because the logger keeps only a sample of the bodies."
+		return "The " + noun + " was not logged, because the sidecar keeps only a sample of the bodies."
 	case table.OmittedMedia:
 		return "Files or log probabilities were left out of the " + noun + ", because it exceeded maxPayloadBytes, or " +
 			"the table's volume was nearly full."

@@ -72,7 +72,7 @@ func TestRowWithoutABodySaysWhy(t *testing.T) {
 	list := c.get("/")
 	assertEqual(t, "reasons", list.findAll(`<i>([^<]*)</i></p>`), []string{
 		"The response was omitted. Reason: size.",
-		"The body was not logged, because the logger keeps only a sample of the bodies.",
+		"The body was not logged, because the sidecar keeps only a sample of the bodies.",
 	})
 	c.get(list.downloadURL("CSV")).assertContains("id/0001,sampling,sampling", "id/0002,,size", "id/0003,,")
 }

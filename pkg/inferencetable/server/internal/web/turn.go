@@ -421,7 +421,7 @@ func (f *turnFormatter) describeRequest(turn *transcript.Turn) []string {
 	case relation == transcript.Restarts:
 		addNote("Starts over with the same question, without the history of turn %d.", turn.Parent)
 	case relation == transcript.Edited:
-		addNote("The history was edited or compacted: it lacks %s of turn %d.",
+		addNote("The history was edited or compacted: it does not include %s of turn %d.",
 			strutil.Count(turn.Dropped, "message part"), turn.Parent)
 	case relation == transcript.Resumes:
 		addNote("Continues a history that the server has stored, and that is not shown here.")
