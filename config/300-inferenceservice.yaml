@@ -912,8 +912,10 @@ spec:
                             type: string
                           deadLetterSink:
                             description: DeadLetterSink receives the events that could
-                              not be delivered to the sink. If it is not set, those
-                              events are lost.
+                              not be delivered to the sink. If it is not set, the
+                              sidecar can make a last attempt with the sink, with
+                              a shortened body or without one. An event that still
+                              fails is lost.
                             properties:
                               CACerts:
                                 description: CACerts are PEM-encoded CA certificates
@@ -996,7 +998,7 @@ spec:
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
                           in the ConfigMap config-agent. Without either, a large body
-                          is sent whole, and is shortened if the sink refuses it.
+                          is sent whole, and is shortened if the sink rejects it.
                           See docs/reference/bodies.md for the sizes.'
                         format: int64
                         maximum: 16777216
@@ -1072,8 +1074,8 @@ spec:
                               type: string
                             responseHeader:
                               description: ResponseHeader is like header, for a header
-                                or a trailer of the response. The request event lacks
-                                the attribute.
+                                or a trailer of the response. The request event does
+                                not include the attribute.
                               type: string
                             scale:
                               description: Scale multiplies a number from a header,
@@ -3642,8 +3644,10 @@ spec:
                             type: string
                           deadLetterSink:
                             description: DeadLetterSink receives the events that could
-                              not be delivered to the sink. If it is not set, those
-                              events are lost.
+                              not be delivered to the sink. If it is not set, the
+                              sidecar can make a last attempt with the sink, with
+                              a shortened body or without one. An event that still
+                              fails is lost.
                             properties:
                               CACerts:
                                 description: CACerts are PEM-encoded CA certificates
@@ -3726,7 +3730,7 @@ spec:
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
                           in the ConfigMap config-agent. Without either, a large body
-                          is sent whole, and is shortened if the sink refuses it.
+                          is sent whole, and is shortened if the sink rejects it.
                           See docs/reference/bodies.md for the sizes.'
                         format: int64
                         maximum: 16777216
@@ -3802,8 +3806,8 @@ spec:
                               type: string
                             responseHeader:
                               description: ResponseHeader is like header, for a header
-                                or a trailer of the response. The request event lacks
-                                the attribute.
+                                or a trailer of the response. The request event does
+                                not include the attribute.
                               type: string
                             scale:
                               description: Scale multiplies a number from a header,
@@ -6040,8 +6044,10 @@ spec:
                             type: string
                           deadLetterSink:
                             description: DeadLetterSink receives the events that could
-                              not be delivered to the sink. If it is not set, those
-                              events are lost.
+                              not be delivered to the sink. If it is not set, the
+                              sidecar can make a last attempt with the sink, with
+                              a shortened body or without one. An event that still
+                              fails is lost.
                             properties:
                               CACerts:
                                 description: CACerts are PEM-encoded CA certificates
@@ -6124,7 +6130,7 @@ spec:
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
                           in the ConfigMap config-agent. Without either, a large body
-                          is sent whole, and is shortened if the sink refuses it.
+                          is sent whole, and is shortened if the sink rejects it.
                           See docs/reference/bodies.md for the sizes.'
                         format: int64
                         maximum: 16777216
@@ -6200,8 +6206,8 @@ spec:
                               type: string
                             responseHeader:
                               description: ResponseHeader is like header, for a header
-                                or a trailer of the response. The request event lacks
-                                the attribute.
+                                or a trailer of the response. The request event does
+                                not include the attribute.
                               type: string
                             scale:
                               description: Scale multiplies a number from a header,

@@ -144,8 +144,9 @@ spec:
                         type: string
                       deadLetterSink:
                         description: DeadLetterSink receives the events that could
-                          not be delivered to the sink. If it is not set, those events
-                          are lost.
+                          not be delivered to the sink. If it is not set, the sidecar
+                          can make a last attempt with the sink, with a shortened
+                          body or without one. An event that still fails is lost.
                         properties:
                           CACerts:
                             description: CACerts are PEM-encoded CA certificates to
@@ -293,8 +294,8 @@ spec:
                           type: string
                         responseHeader:
                           description: ResponseHeader is like header, for a header
-                            or a trailer of the response. The request event lacks
-                            the attribute.
+                            or a trailer of the response. The request event does not
+                            include the attribute.
                           type: string
                         scale:
                           description: Scale multiplies a number from a header, a
