@@ -41,8 +41,8 @@ func newCopier(c *criteria, out *Copy) *copier {
 }
 
 // writeMatches writes the matching rows, with the snippets of the filter's text, from a single query. That is faster than
-// reading them by their IDs in handleRows, which then skips them. If they fit into one batch, it returns their short
-// columns, so that the selector need not read them again. Otherwise it returns nil.
+// reading them by their IDs in handleRows, which then skips them. If they fit into one batch and the filter has no
+// text, it returns their short columns, so that the selector need not read them again. Otherwise it returns nil.
 func (c *copier) writeMatches(ctx context.Context) ([]*table.Exchange, error) {
 	var matches []*table.Exchange
 	var size batchSize
@@ -56,7 +56,9 @@ func (c *copier) writeMatches(ctx context.Context) ([]*table.Exchange, error) {
 		}
 		return true
 	})
-	if err != nil || size.isFull() {
+	// A search for words reads each row twice, and omits one whose key or conversation a join has changed in between. The
+	// selector must then find that row.
+	if err != nil || size.isFull() || c.filter.HasWords() {
 		return nil, err
 	}
 	return matches, nil

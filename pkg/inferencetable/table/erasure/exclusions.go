@@ -20,8 +20,12 @@ import (
 // would take most of an erasure's time. The functions in this file let the servers omit rows that cannot be linked.
 // They never change what an erasure selects or reports.
 
-// maxExclusions limits the origins and paths that are worth excluding from the searches of one batch.
-const maxExclusions = 8
+const (
+	// maxExclusions limits the origins and paths that are worth excluding from the searches of one batch.
+	maxExclusions = 8
+	// maxPathBytes limits an excluded path. Clients choose the paths, and a query must leave room for a [table.IDBudget].
+	maxPathBytes = 1 << 10
+)
 
 // isExact reports whether a server accepts an exclusion, and takes each of its values literally.
 func isExact(exclusion table.Conjunction, teamBy string) bool {
@@ -63,7 +67,7 @@ func (c *criteria) excludingMatches(filter table.Filter) table.Filter {
 func (c *criteria) excludingCreators(filter table.Filter, creators map[string][]*table.Exchange) table.Filter {
 	paths := make(map[string]bool)
 	for _, rows := range creators {
-		if len(paths) < maxExclusions {
+		if len(paths) < maxExclusions && len(rows[0].Path) <= maxPathBytes {
 			paths[rows[0].Path] = true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,12 +28,15 @@ type countingQuerier struct {
 	table.Querier
 	ignoresExclusions bool
 	rows              int
+	// maxFilterBytes is the size of the longest filter in a URL, without its lists of IDs.
+	maxFilterBytes int
 }
 
 func (q *countingQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	if q.ignoresExclusions {
 		query.Filter.Exclusions = nil
 	}
+	q.maxFilterBytes = max(q.maxFilterBytes, len(query.Filter.Values().Encode()))
 	return func(yield func(*table.Exchange, error) bool) {
 		for x, err := range q.Querier.Select(ctx, query) {
 			q.rows++
@@ -159,5 +163,54 @@ func TestUnlinkedMatchesAreReadOnce(t *testing.T) {
 	querier.rows = 0
 	if ids := copyIDs(t, whole, filter); len(ids) != len(rows) || querier.rows > 0 {
 		t.Errorf("got %d rows, and %d more reads after their search, want %d and 0", len(ids), querier.rows, len(rows))
+	}
+}
+
+func TestLongPathsLeaveRoomForTheIDsOfAQuery(t *testing.T) {
+	// The IDs of one batch can take a little more than 6 of the 8 MiB that a table server accepts.
+	const maxFilterBytes = 1 << 20
+	rows := make([]table.Exchange, 8)
+	for i := range rows {
+		rows[i] = table.Exchange{
+			UserID: "ada", Method: "POST", Path: fmt.Sprint("/", i, strings.Repeat(`\`, 60<<10)),
+			ResponseID: fmt.Sprint("chatcmpl-0123456789-", i),
+		}
+	}
+	database := storeRows(t, rows)
+	querier := &countingQuerier{Querier: database}
+	whole := erasure.Table{Querier: querier, Servers: []erasure.Server{database}}
+	_, err := whole.Preview(t.Context(), table.Filter{}.With("user_id", "ada"))
+	if err != nil || querier.maxFilterBytes > maxFilterBytes {
+		t.Errorf("got a filter of %d bytes and the error %v, want at most %d", querier.maxFilterBytes, err, maxFilterBytes)
+	}
+}
+
+func TestCopyByTextHasAMatchThatIsJoinedMeanwhile(t *testing.T) {
+	// The search reads the bodies of these newer rows in an earlier batch than that of the pending response.
+	rows := make([]table.Exchange, 100)
+	for i := range rows {
+		rows[i].Output = "Lovelace"
+	}
+	database := storeRows(t, rows)
+	send := func(kind table.EventKind, age time.Duration, x table.Exchange) error {
+		at := firstRowAt.Add(-age)
+		x.Time, x.CorrelationID = table.NewTimestamp(at), "late"
+		event := table.Event{Kind: kind, ID: table.NewDigest(string(kind)), Time: at, ReceivedAt: time.Now(), Exchange: x}
+		return database.Append(t.Context(), &event)
+	}
+	if err := send(table.KindResponse, time.Second, table.Exchange{Output: "Lovelace", Failed: new(false)}); err != nil {
+		t.Fatal(err)
+	}
+
+	var ids []string
+	out := &erasure.Copy{WriteRow: func(hit table.Hit) error {
+		if ids = append(ids, hit.Exchange.CorrelationID); len(ids) > 1 {
+			return nil
+		}
+		return send(table.KindRequest, time.Minute, table.Exchange{RequestBytes: new(int64(1))})
+	}}
+	whole := erasure.Table{Querier: database, Servers: []erasure.Server{database}}
+	if err := whole.Copy(t.Context(), table.Filter{Text: "Lovelace"}, out); err != nil || !slices.Contains(ids, "late") {
+		t.Errorf("copied %d rows with the error %v, want %d with the joined one", len(ids), err, len(rows)+1)
 	}
 }
