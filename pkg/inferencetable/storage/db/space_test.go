@@ -63,6 +63,37 @@ func TestEventsLeaveRoomForAFlushAndARewrite(t *testing.T) {
 	}
 }
 
+func TestOnlyAVolumeWithSpareRoomIsMeasuredLessOften(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		space := VolumeSpace{Capacity: 10 * spareBytes}
+		dir := t.TempDir()
+		db, err := Open(Options{
+			Dir: dir, Bucket: faultyDirectory(dir), Now: atNoon, MeasureVolume: func(string) VolumeSpace { return space },
+		})
+		check(t, err)
+		defer db.Close()
+
+		for _, step := range []struct {
+			name     string
+			wait     time.Duration
+			free     int64
+			wantFull bool
+		}{
+			{"no spare room", 0, spareBytes, false},
+			{"full at once", 0, 0, true},
+			{"spare room", 0, space.Capacity, false},
+			{"not measured yet", spareMaxAge - 1, 0, false},
+			{"measured again", 1, 0, true},
+		} {
+			time.Sleep(step.wait)
+			space.Free = step.free
+			if err := db.CheckSpace(); (err != nil) != step.wantFull {
+				t.Errorf("%s: got the error %v, want a full volume: %t", step.name, err, step.wantFull)
+			}
+		}
+	})
+}
+
 func TestFullVolumeNamesTheFailingFlush(t *testing.T) {
 	var space VolumeSpace
 	dir := t.TempDir()
