@@ -90,7 +90,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 			c.assertCondition(test.winner, apis.ConditionReady, "True")
 			c.assertCondition(test.winner, v1beta1.LoggerValid, "True", test.wantBan)
 			message := c.bindingStatus(test.winner).Subjects[0].Message
-			if !strings.Contains(message, test.wantBan) || strings.Contains(message, "overrules") == isBanned {
+			if !strings.Contains(message, test.wantBan) || strings.Contains(message, "overrides") == isBanned {
 				t.Errorf("got the message %q, want %q", message, test.wantBan)
 			}
 			c.assertCondition("quiet", apis.ConditionReady, test.wantReady, test.wantMessage)

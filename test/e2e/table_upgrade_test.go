@@ -73,7 +73,7 @@ func TestTableUpgradeKeepsDataAndSettings(t *testing.T) {
 		ns.waitForPredictions(requestIDs)
 		ns.checkStrangerIsRefused()
 		// The step table fails if a retention is no longer given.
-		model.predictUntilReport(func(r *checkReport) error { return r.expectResult("table", "info", "refused earlier") })
+		model.predictUntilReport(func(r *checkReport) error { return r.expectResult("table", "info", "rejected earlier") })
 	}
 
 	ns.kubectl("patch", "configmap/sidenote-table", "--patch", "data: {retention: null}")

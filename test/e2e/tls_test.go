@@ -48,7 +48,7 @@ func TestStrictTLSMissingToken(t *testing.T) {
 	in := &installation{testNamespace: ns, model: model}
 
 	ns.kubectl("patch", payloadsBinding, "--type=merge", "--patch", "spec: {logger: {url: null}}")
-	in.waitForUnreadyBinding("lack the OIDC token", "rollout: Now")
+	in.waitForUnreadyBinding("do not have the OIDC token", "rollout: Now")
 	model.waitForAgent("a 401", func(s admin.Status) bool { return s.Sink.LastError.Status == http.StatusUnauthorized })
 
 	in.rollOut("fraud")

@@ -119,7 +119,7 @@ func (t receivingTable) explainAbsence(s *Snapshot, m *Model, agents []*Agent, n
 			s.meshAdvice(m))
 	}
 	return result.withRemedy(
-		"%sAllow the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
+		"%sAllow the namespace from which the Broker delivers to reach the table's port %s, or read the Broker's log. "+
 			"Then send a request, and check again.\nkubectl -n %s describe networkpolicies",
 		s.meshAdvice(m), tablePortName, t.servers[0].Namespace)
 }

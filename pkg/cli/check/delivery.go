@@ -270,7 +270,7 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case isDenied && broker != nil:
 		return deniedByBrokerRemedy(s, broker, failure)
 	case isDenied && server != nil && server.hasAuthorizedAll():
-		return "The table server has rejected no event, so look for a proxy that denies the request."
+		return "The table server has rejected no event as unauthorized, so look for a proxy that denies the request."
 	case isDenied && server != nil:
 		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender."
 	case isDenied:

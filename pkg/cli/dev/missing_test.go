@@ -25,7 +25,7 @@ spec:
 `)
 	for isJSON, want := range map[bool]string{
 		false: "  missing   toxicity (responseField: label)\n",
-		true:  "Warning: an answer of m lacks toxicity (responseField: label)\n",
+		true:  "Warning: an answer of m does not include toxicity (responseField: label)\n",
 	} {
 		output, stop := startDev(t, dev.Options{Files: []string{manifestPath}, JSON: isJSON})
 		postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"instances": [[1, 1]]}`)

@@ -116,7 +116,7 @@ func TestTriggersWithoutAModel(t *testing.T) {
 
 // A model that nothing logs is probably a mistake in the files, which a stand-in would hide.
 func TestFilesThatLogNothingAreRejected(t *testing.T) {
-	trigger := "\n---\n" + triggerYAML("one", "", "default", "a")
+	trigger := "\n---\n" + strings.ReplaceAll(triggerYAML("one", "", "default", "a"), "SUBSCRIBER", "http://localhost")
 	for name, manifests := range map[string]string{
 		"InferenceService without a logger": `{apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService,
   metadata: {name: m}, spec: {predictor: {containers: [{image: x}]}}}` + trigger,

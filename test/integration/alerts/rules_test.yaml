@@ -104,7 +104,7 @@ tests:
     exp_alerts:
     - exp_labels: {binding_namespace: a, binding: quiet, severity: warning}
       exp_annotations:
-        summary: A restriction of the binding a/quiet is overruled.
+        summary: A restriction of the binding a/quiet is overridden.
         description: >-
           Services whose bodies a ClusterLoggerBinding logs despite that restriction: 2. The status of the binding names
           them.

@@ -371,7 +371,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"worse, and then silent":      {[]rowset.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
 		"one request":                 {[]rowset.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for about 500 more"},
 		"the canary has never logged": {[]rowset.Rows{old}, "no request yet"},
-		"the baseline has no sidecar": {[]rowset.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
+		"the baseline has no sidecar": {[]rowset.Rows{steady("shop-2", 900, 0, 900)}, "skip the canary analysis"},
 		"an earlier outage excuses nothing": {
 			[]rowset.Rows{
 				old, steady("shop-1", 90, 0, 30, failed), steady("shop-2", 300, 600, 900), steady("shop-2", 20, 600, 900, failed),

@@ -35,7 +35,7 @@ type hopFindings struct {
 
 // HopChoice is a way to count the requests that several hops have logged at one of them.
 type HopChoice struct {
-	// Name is "outer" or "inner".
+	// Name says which of the services the hop is: "calling" or "called".
 	Name string
 	// Traffic names the hop, and its requests and tokens.
 	Traffic string
@@ -63,8 +63,8 @@ func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (e
 	if h.mix.HasRepeats() {
 		outer, inner := h.mix.Choices(routes)
 		h.choices = []HopChoice{
-			{Name: "outer", Traffic: describeTraffic(requests.Where(outer.Counts)), Exclusions: outer.Exclusions},
-			{Name: "inner", Traffic: describeTraffic(requests.Where(inner.Counts)), Exclusions: inner.Exclusions},
+			{Name: "calling", Traffic: describeTraffic(requests.Where(outer.Counts)), Exclusions: outer.Exclusions},
+			{Name: "called", Traffic: describeTraffic(requests.Where(inner.Counts)), Exclusions: inner.Exclusions},
 		}
 	}
 	if err := r.warnOfSamples(ctx, querier, routes); err != nil {

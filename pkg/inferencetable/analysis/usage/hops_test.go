@@ -81,8 +81,8 @@ func TestTotalCountsEachRequestOnce(t *testing.T) {
 		assertRowsMatchTheirFilters(t, report, rows)
 
 		want := map[string]int64{
-			"inner": requests - used[cached]*min(used[passedOn], 1),
-			"outer": requests - used[direct]*min(used[passedOn], 1) - used[predicted]*min(used[transformed], 1),
+			"called": requests - used[cached]*min(used[passedOn], 1),
+			"calling": requests - used[direct]*min(used[passedOn], 1) - used[predicted]*min(used[transformed], 1),
 		}
 		for _, choice := range report.HopChoices() {
 			once := mustReport(t, rows, usage.Query{By: []string{"model"}, Filter: table.Filter{Exclusions: choice.Exclusions}})
@@ -129,11 +129,11 @@ func TestDoubtfulExclusionWarnsBesideTheTotal(t *testing.T) {
 		{[]string{llama + ",model=qwen"}, 53, 9, ""},
 		{[]string{llama, qwen, qwen}, 53, 9, ""},
 		{[]string{"service=llama", qwen}, 53, 9, ""},
-		{[]string{llama}, 57, 5, "still seem to have logged some requests. The outer hop is a/gateway (4 requests)"},
+		{[]string{llama}, 57, 5, "still seem to have logged some requests. The calling service is a/gateway (4 requests)"},
 		{[]string{llama, qwen, "service=gatway"}, 53, 9, "No request matches service=gatway"},
-		{[]string{"service=gateway"}, 50, 12, "at a/gateway (12 requests) than stay at a/llama, a/qwen (10 requests)"},
-		{[]string{llama, "service=qwen"}, 52, 10, "at a/qwen (5 requests) than stay at a/gateway (4 requests)"},
-		{[]string{llama, qwen, "service=busy"}, 13, 49, "at b/busy (40 requests) than stay at"},
+		{[]string{"service=gateway"}, 50, 12, "at a/gateway (12 requests) than are counted at a/llama, a/qwen (10 requests)"},
+		{[]string{llama, "service=qwen"}, 52, 10, "at a/qwen (5 requests) than are counted at a/gateway (4 requests)"},
+		{[]string{llama, qwen, "service=busy"}, 13, 49, "at b/busy (40 requests) than are counted at"},
 	} {
 		report := mustReport(t, rows, usage.Query{Filter: without(t, test.without...)})
 		csv, encoded := encodeReport(t, report)
@@ -163,7 +163,7 @@ func TestHopWithMoreTokensIsNotLeftOutInSilence(t *testing.T) {
 		}
 		rows[0].SampledRate = &test.weight
 		caveats := mustReport(t, rows, usage.Query{Filter: without(t, test.without)}).TotalCaveats()
-		const want = "more tokens are left out at a/llama (2 requests, 2,000 tokens) than stay at a/gateway (2 requests, 1,000"
+		const want = "more tokens are left out at a/llama (2 requests, 2,000 tokens) than are counted at a/gateway (2 requests, 1,000"
 		if got := strings.Join(caveats, " "); strings.Contains(got, want) != test.warns || (got != "") != test.warns {
 			t.Errorf("%+v: got %q", test, got)
 		}
@@ -192,8 +192,8 @@ func TestSuggestionNamesEachForwardedModel(t *testing.T) {
 		x.InputTokens = new(int64(2))
 	}
 	got := fmt.Sprint(mustReport(t, rows, usage.Query{}).HopChoices())
-	const want = "[{outer a/gateway (1,500 requests, 3,000 tokens) [namespace=a,service=llama]} " +
-		"{inner a/llama (1,500 requests, 3,000 tokens) " +
+	const want = "[{calling a/gateway (1,500 requests, 3,000 tokens) [namespace=a,service=llama]} " +
+		"{called a/llama (1,500 requests, 3,000 tokens) " +
 		"[namespace=a,service=gateway,model=llama namespace=a,service=gateway,model=rare]}]"
 	if got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -371,7 +371,7 @@ func TestTrinoReportFindsAModelThatWasRetired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(report.TotalCaveats()); !strings.Contains(got, "the inner hop is a/qwen") {
+	if got := fmt.Sprint(report.TotalCaveats()); !strings.Contains(got, "the called service is a/qwen") {
 		t.Errorf("got %s, want a warning of the repeat at a/qwen", got)
 	}
 	if querier.longest > 25*time.Hour {

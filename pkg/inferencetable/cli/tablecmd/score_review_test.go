@@ -65,7 +65,7 @@ func TestReviewOfADownload(t *testing.T) {
 			file := review(t, run("", "find -o "+format).Stdout)
 
 			clitest.CheckResult(t, run(file, "score -f -"), 2, `added columns are "Quality", "Polite", "language"`)
-			clitest.CheckResult(t, run(file, "score -f - --column typo"), 2, `lacks the column "typo"`)
+			clitest.CheckResult(t, run(file, "score -f - --column typo"), 2, `does not include the column "typo"`)
 			clitest.CheckResult(t, run(file, "score -f - --column score.helpful"), 2, "belongs to the download",
 				`add a column "helpful"`)
 			clitest.CheckResult(t, run(file, "score -f - --column helpful"), 2, `add a column "helpful"`, "replace the scores")

@@ -184,7 +184,7 @@ func TestSuggestedCommandsGiveATotal(t *testing.T) {
 	}
 
 	got := cli.Run(t, "usage team=a --by team,model --since 2h --prices "+prices+" --from "+tt.URL)
-	clitest.CheckResult(t, got, 0, "outer hop is prod/gateway (1 request, 92,000 tokens)", "inner hop is prod/llama (1 req",
+	clitest.CheckResult(t, got, 0, "calling service is prod/gateway (1 request, 92,000 tokens)", "called service is prod/llama (1 req",
 		"team=a --by team,model ", "--without namespace=prod,service=llama\n",
 		"--without namespace=prod,service=gateway,model=llama\n")
 	// The commands begin with the name of the binary, which is empty here.

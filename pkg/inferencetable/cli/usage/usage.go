@@ -193,7 +193,7 @@ func (o *usageOptions) printHopChoices(command *cobra.Command, report *usage.Rep
 		for i, word := range words {
 			words[i] = strutil.ShellWord(word)
 		}
-		command.PrintErrf("To count at the %s hop:\n  %s %s\n", choice.Name, command.CommandPath(), strings.Join(words, " "))
+		command.PrintErrf("To count at the %s service:\n  %s %s\n", choice.Name, command.CommandPath(), strings.Join(words, " "))
 	}
 }
 

@@ -411,7 +411,7 @@ func TestRefusingTableSaysSo(t *testing.T) {
 	store := newStore()
 	options := web.Options{Store: store, Replays: store.replays, Refusal: func() string { return "The disk is full." }}
 	list := client{t: t, handler: web.New(options)}.get("/")
-	list.assertContains("refuses all events", "The disk is full.")
+	list.assertContains("rejects all events", "The disk is full.")
 	list.assertLacks("No requests yet")
 }
 

@@ -138,7 +138,7 @@ type usageView struct {
 	EngineNote string
 	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
 	LossesURL string
-	// HopLinks count at the outer and at the inner hop, or show each hop again.
+	// HopLinks count at the calling and at the called service, or show each hop again.
 	HopLinks []site.Link
 	// LeftOutNote and TotalCaveats stand beside the totals.
 	LeftOutNote  string
@@ -400,7 +400,7 @@ func newHopLinks(report *usage.Report, filter site.Filter) (links []site.Link) {
 	for _, choice := range report.HopChoices() {
 		query := filter.Query()
 		query[table.WithoutParameter] = report.Filter.Excluding(choice.Exclusions...).Values()[table.WithoutParameter]
-		links = append(links, site.NewFilterLink("Count at the "+choice.Name+" hop",
+		links = append(links, site.NewFilterLink("Count at the "+choice.Name+" service",
 			site.UsagePath+"?"+query.Encode(), false))
 	}
 	if len(filter.Exclusions) > 0 {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	innerLinkPattern = `href="([^"]*)">Count at the inner hop<`
-	outerLinkPattern = `href="([^"]*)">Count at the outer hop<`
+	innerLinkPattern = `href="([^"]*)">Count at the called service<`
+	outerLinkPattern = `href="([^"]*)">Count at the calling service<`
 )
 
 // addHops adds a row of each service for requests to a model, 10 s apart. Those of the model llama cost 0.25 EUR.
@@ -67,7 +67,7 @@ func TestUsageCountsAtEitherHop(t *testing.T) {
 	}
 	c := newPricedClient(t, store)
 	apart := c.get("/usage")
-	apart.assertContains("outer hop is default/gateway (20 requests", "inner hop is default/llama (24 requests")
+	apart.assertContains("calling service is default/gateway (20 requests", "called service is default/llama (24 requests")
 
 	inner := c.get(apart.find(innerLinkPattern))
 	inner.assertContains("Requests <b>32</b>", "Cost <b>6.00 EUR</b>", "Cost by team", "leaves out 20 requests")
