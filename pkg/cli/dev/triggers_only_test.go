@@ -121,6 +121,7 @@ func TestFilesThatLogNothingAreRejected(t *testing.T) {
 		"InferenceService without a logger": `{apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService,
   metadata: {name: m}, spec: {predictor: {containers: [{image: x}]}}}` + trigger,
 		"Knative Service without a binding": `{apiVersion: serving.knative.dev/v1, kind: Service, metadata: {name: m}}` + trigger,
+		"misspelled binding":                `{apiVersion: bindings.sidenote.dev/v1beta1, kind: LogerBinding, metadata: {name: b}}` + trigger,
 		"neither a model nor a Trigger":     `{apiVersion: eventing.knative.dev/v1, kind: Broker, metadata: {name: default}}`,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -32,7 +32,7 @@ func (r *reader) addStandInModel() {
 	switch {
 	case len(r.bindings) > 0:
 		r.addStandInForBindings()
-	case len(r.Triggers) > 0:
+	case len(r.Triggers) > 0 && !r.mayLackLogger:
 		r.addStandInForTriggers()
 	}
 }
