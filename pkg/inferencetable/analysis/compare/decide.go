@@ -37,6 +37,8 @@ type decision struct {
 	// intervals counts the shared intervals. hasOutage is true if others were left out because of an outage.
 	intervals int
 	hasOutage bool
+	// isAllOutage is true if every shared interval was left out. More requests would not help while the outage lasts.
+	isAllOutage bool
 	// setback is the most serious one, or nil.
 	setback *setback
 	// silence describes a candidate that has stopped while others went on, or is nil.
@@ -96,7 +98,7 @@ func decide(t timeline, pairs int) decision {
 	case isProven:
 	case isPromoted && hasServed:
 		d.needsSplit = true
-	default:
+	case !d.isAllOutage:
 		d.moreRequests = estimateMoreRequests(shared, d.intervals, pairs)
 	}
 	return d
@@ -140,7 +142,8 @@ func compareSplit(s steps, labels []Served, pairs int) (d decision, shared sampl
 		verdict, measures := evaluate(shown.sums(), judged, judged.rigor(pairs))
 		if verdict != Better && comparePrecedence(verdict, d.verdict) < 0 {
 			d.verdict, d.measures, d.hasOutage, shared = verdict, measures, true, judged
-		} else if d.verdict != TooFewRequests {
+			d.isAllOutage = len(calm) == 0
+		} else if d.verdict != TooFewRequests && hasLongOutage(intervals, calm) {
 			shared = judged // The outage must not excuse the failures of a promoted candidate either.
 		}
 	}
@@ -212,7 +215,7 @@ func estimateMoreRequests(shared samples, intervals, pairs int) int {
 	const growth, maxRequests, roundTo = 1.2, 2e6, 50
 
 	logged := float64(shared[candidateSide].totals.Logged)
-	if intervals == 0 || logged == 0 {
+	if intervals == 0 {
 		return plannedRequests
 	}
 	total := logged + float64(shared[baselineSide].totals.Logged)

@@ -189,7 +189,7 @@ func TestRollouts(t *testing.T) {
 			200 * ms, []stage{split(600, 0.5, ok), split(450, 0.5, fails(0.8)), split(600, 0.5, ok)}, "0", "no difference", "s",
 		},
 		"a partial outage fills the split": {
-			200 * ms, []stage{old(200, ok), split(3000, 0.5, fails(0.5))}, "2", "too few requests: ", "bs",
+			200 * ms, []stage{old(200, ok), split(3000, 0.5, fails(0.7))}, "2", "until both fail as rarely", "bs",
 		},
 		"fails after a split that a partial outage filled": {
 			time.Minute, []stage{old(200, ok), split(150, 0.5, ok), split(1600, 0.5, fails(0.35)), alone(280, fails(0.37))},
@@ -197,6 +197,9 @@ func TestRollouts(t *testing.T) {
 		},
 		"equal, in a service that often fails": {
 			200 * ms, []stage{old(300, fails(0.3)), split(3000, 0.5, fails(0.3))}, "0", "no difference", "bs",
+		},
+		"promoted, in a service that often fails": {
+			100 * ms, []stage{old(300, fails(0.3)), split(12_000, 0.5, fails(0.3)), alone(12_000, fails(0.3))}, "0", "", "",
 		},
 		"fails alone for a moment of the split": {
 			200 * ms, []stage{split(600, 0.5, ok), {100, 0.5, ok, fails(1)}, split(600, 0.5, ok)}, "1", "in: failure rate", "s",

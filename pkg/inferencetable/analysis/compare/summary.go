@@ -58,7 +58,7 @@ func (c *Comparison) explain(pair *Pair, d decision) {
 		}
 		if nouns != "" {
 			say("A regression is neither shown nor ruled out in: %s.", nouns)
-		} else if d.intervals > 0 {
+		} else if d.intervals > 0 && d.intervals < minSharedIntervals {
 			say("The two have shared %d of the %d intervals that a pass needs.", d.intervals, minSharedIntervals)
 		}
 		if !pair.isPast {
@@ -90,6 +90,8 @@ func describeRemedy(pair Pair, d decision) string {
 	switch {
 	case d.needsSplit:
 		return "split the traffic between them"
+	case d.isAllOutage:
+		return "wait until both fail as rarely as the baseline did before the split"
 	case d.moreRequests > 0:
 		return fmt.Sprintf("wait for about %s more logged requests to %q", format.Count(d.moreRequests), pair.Candidate.Value)
 	case pair.steps.served() != Both:

@@ -195,6 +195,12 @@ func withoutOutages(intervals []steps, earlier steps) []steps {
 	return calm
 }
 
+// hasLongOutage reports whether the calm intervals did much better than all intervals. In a service that often fails,
+// chance alone makes some intervals look like an outage, but leaving those out changes the rate by only a few points.
+func hasLongOutage(intervals, calm []steps) bool {
+	return slices.Concat(calm...).successRate()-slices.Concat(intervals...).successRate() >= minOutageDrop/2
+}
+
 // standardize sums up intervals so that both sides have the same weight in each: n0*n1/(n0+n1), after Mantel and
 // Haenszel. Whatever happens to both sides in an interval then affects both sums equally.
 func standardize(intervals []steps) samples {
