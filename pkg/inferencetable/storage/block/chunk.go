@@ -8,6 +8,7 @@ package block
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 
@@ -27,7 +28,8 @@ type storedSchema struct {
 	// mayHaveBlanks is true for a file of an earlier release: see [table.Column.WithoutBlank].
 	mayHaveBlanks     bool
 	hasUnknownColumns bool
-	// leafSchemas has an encoded schema for each Parquet column, which consists of that column and its ancestors.
+	// leafSchemas has an encoded schema for each Parquet column, which consists of that column and its ancestors. It is
+	// nil for an unknown column, which is never read.
 	leafSchemas [][]byte
 }
 
@@ -68,13 +70,17 @@ func decodeSchema(encoded []byte) (*storedSchema, error) {
 	}
 	schema.hasUnknownColumns = len(root.Columns()) > len(schema.layout)
 
+	knownLeaves := slices.Concat(slices.Collect(maps.Values(schema.layout))...)
 	// The elements are in depth-first order.
 	elements := file.Metadata().Schema
 	var visit func(*parquet.Column, []format.SchemaElement) error
-	visit = func(column *parquet.Column, path []format.SchemaElement) error {
+	visit = func(column *parquet.Column, path []format.SchemaElement) (err error) {
 		path, elements = append(slices.Clip(path), elements[0]), elements[1:]
 		if column.Leaf() {
-			leafSchema, err := thrift.Marshal(new(thrift.CompactProtocol), path)
+			var leafSchema []byte
+			if slices.Contains(knownLeaves, column.Index()) {
+				leafSchema, err = thrift.Marshal(new(thrift.CompactProtocol), path)
+			}
 			schema.leafSchemas = append(schema.leafSchemas, leafSchema)
 			return err
 		}

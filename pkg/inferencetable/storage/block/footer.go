@@ -84,15 +84,19 @@ func scanFooter(encoded []byte) (result footer, err error) {
 }
 
 func scanProperty(s *thriftScanner) (key, value string) {
+	hasKey := false
 	for f := (thriftField{}); s.next(&f); {
 		switch f {
 		case thriftField{1, thrift.BINARY}:
-			key = string(s.bytes())
+			key, hasKey = string(s.bytes()), true
 		case thriftField{2, thrift.BINARY}:
 			value = string(s.bytes())
 		default:
 			s.skip(f.kind)
 		}
+	}
+	if !hasKey {
+		panic(errCorrupt)
 	}
 	return key, value
 }
@@ -115,10 +119,17 @@ func scanRowGroup(s *thriftScanner) rowGroup {
 			s.skip(f.kind)
 		}
 	}
+	if len(group.chunks) == 0 {
+		panic(errCorrupt)
+	}
 	return group
 }
 
 func (c *chunkOutline) scan(s *thriftScanner) {
+	// The eight required fields of the metadata take at least this much. Without the check, each zero in a damaged footer
+	// would be a chunk, and take a hundred times its size in memory.
+	const minChunkBytes = 16
+
 	start := s.offset
 	for f := (thriftField{}); s.next(&f); {
 		if f == (thriftField{3, thrift.STRUCT}) {
@@ -127,7 +138,9 @@ func (c *chunkOutline) scan(s *thriftScanner) {
 			s.skip(f.kind)
 		}
 	}
-	c.encoded = s.data[start:s.offset]
+	if c.encoded = s.data[start:s.offset]; len(c.encoded) < minChunkBytes {
+		panic(errCorrupt)
+	}
 }
 
 func (c *chunkOutline) scanMetadata(s *thriftScanner) {

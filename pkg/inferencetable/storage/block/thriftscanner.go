@@ -102,16 +102,26 @@ func skipValue(data []byte, offset int, kind thrift.Type, depth int) int {
 		return skipVarint(data, offset)
 	case thrift.DOUBLE:
 		return offset + 8
+	case thrift.UUID:
+		return offset + 16
 	case thrift.BINARY:
 		s.bytes()
 		return s.offset
 	case thrift.LIST, thrift.SET:
 		length, element := s.list()
-		if element == thrift.TRUE || element == thrift.FALSE {
-			return s.offset + length
-		}
 		for offset = s.offset; length > 0; length-- {
-			offset = skipValue(data, offset, element, depth+1)
+			offset = skipElement(data, offset, element, depth+1)
+		}
+		return offset
+	case thrift.MAP:
+		length := s.length()
+		if length == 0 {
+			return s.offset
+		}
+		kinds := s.byte()
+		for offset = s.offset; length > 0; length-- {
+			offset = skipElement(data, offset, thrift.Type(kinds>>4), depth+1)
+			offset = skipElement(data, offset, thrift.Type(kinds&0xf), depth+1)
 		}
 		return offset
 	case thrift.STRUCT:
@@ -127,9 +137,17 @@ func skipValue(data []byte, offset int, kind thrift.Type, depth int) int {
 			}
 		}
 		return offset + 1
-	default: // Parquet uses neither Thrift's maps nor its UUIDs.
+	default:
 		panic(errCorrupt)
 	}
+}
+
+// skipElement is skipValue within a list, set or map, where a boolean takes a byte.
+func skipElement(data []byte, offset int, kind thrift.Type, depth int) int {
+	if kind == thrift.TRUE || kind == thrift.FALSE {
+		return offset + 1
+	}
+	return skipValue(data, offset, kind, depth)
 }
 
 func skipVarint(data []byte, offset int) int {
