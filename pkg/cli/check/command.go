@@ -28,9 +28,9 @@ NAME is a model: an InferenceService, a Knative Service or a Deployment. The
 default is all models of the namespace. The command is read-only, and never wakes
 a model that is scaled to zero. A step is skipped if RBAC does not allow it.
 
-The exit status is 1 if a step failed. Otherwise it is 2 if the cluster could not be
-read, or if a step was skipped because a permission or a response was missing. In
-all other cases it is 0.`
+The exit status is 1 if any step of the check failed. If no step failed, the status
+is 2 if the cluster could not be read, or if a step was skipped for lack of a
+permission or a response. In all other cases the status is 0.`
 
 const checkExample = `  # Check all models of a namespace:
   sidenote check -n team-a

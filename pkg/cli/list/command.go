@@ -31,19 +31,22 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
 )
 
-const listLong = `List the models of a namespace or a cluster: whether each is logged and why not, by
-which binding, to which sink, with or without bodies, and under which restrictions.
-With -o json, it also has the rules of each restriction, and the Revisions that
-cannot be held to them.
+const listLong = `List the models of a namespace or a cluster. For a logged model, the list shows the
+binding, the sink, whether bodies are logged, and any restrictions, such as
+redaction. For any other model, it shows why the model is not logged. With -o json,
+the list also has the rules of each restriction, and the Revisions in which those
+rules cannot be enforced.
 
 The command reads only the cluster's objects, and calls no pod. To see whether
 events arrive, run "sidenote check".
 
-With -f, it lists the Knative Services that the bindings in a file would change.
-A ClusterLoggerBinding implies -A.
+With -f, the command instead lists the Knative Services that the bindings in a file
+would change. A ClusterLoggerBinding in that file implies -A.
 
 The exit status is 2 if the list may be incomplete, for example because a permission
-is missing, 1 if the bindings of -f would end anything, and otherwise 0.`
+is missing. With -f, the status is 1 if the file's bindings would take something
+away from a service, such as its logging, a sink or a redaction rule. Otherwise the
+status is 0.`
 
 const listExample = `  # List all models of the cluster:
   sidenote list -A

@@ -53,18 +53,18 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 compares today's requests with the same hours of the previous 28 days. It uses a
 deterministic sample of up to 10000 rows per day.
 
-To check another period, use --since and --until. To choose another baseline, name
-a file with --reference, or a time window with --reference-since. The other
-filters apply to both the period and the baseline. Each day of the period, and its
-latest three hours, are also checked by themselves.
+To check another period, use --since and --until. To compare with another baseline
+than those 28 days, name a file with --reference, or a time window with
+--reference-since. Other filters apply to both the period and the baseline. The
+command also checks each day of the period, and the period's latest three hours.
 
 If a feature becomes constant, disappears or changes its type, it is reported for
 up to 28 days. If the change was intended, choose a baseline from after it.
 
-The exit status is 0 if everything was compared and nothing drifted. It is 1 if
-something drifted. Otherwise it is 2, for example because a model has too few
-rows or no history, because a column or a file could not be read, or because
-only the latest hours of a day are unusual.`,
+The exit status is 0 if every feature and output was compared and none drifted, and
+1 if any drifted. Otherwise the result is inconclusive, and the status is 2. For
+example, a model has too few rows or no earlier traffic, a column or a file could
+not be read, or a feature is unusual only in the latest three hours of a day.`,
 		Example: `  # Compare today with the 28 days before:
   sidenote drift
 

@@ -73,13 +73,15 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Long: `Permanently delete the requests that match the conditions and contain the phrase
 TEXT, with their scores and their replayed or judged copies. An erasure by user
 or session also deletes what other services logged for the same requests. Other
-linked requests are listed, unless the filter has only a namespace, team, service,
-component or period. The command is safe to run again. It asks for confirmation on
-a terminal. Without one it needs --yes, and for a text also --max-delete.
+linked requests, such as later turns of a chat, are kept. The command lists them,
+unless the filter has only a namespace, team, service, component or period.
 
-Exit status 0 means that these requests are gone from the table. With status 1,
-the command lists what remains or what it could not check, such as anonymous
-requests. Status 2 means that it could not run or finish.
+The command is safe to run again. It asks for confirmation on a terminal. Without a
+terminal, pass --yes, and also --max-delete if you erase by TEXT.
+
+Exit status 0 means that the matching requests are gone from the table. With status
+1, the command lists data that remains or that it could not check, such as requests
+without a user ID. Status 2 means that the command could not run or finish.
 
 Guide: ` + guideURL,
 		Example: `  # Erase the requests of one user in one team:

@@ -60,13 +60,14 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 sidenote find. The file appears when it is complete, and only you can read it.
 Erasing requests later does not remove them from the file.
 
-If several hops have logged a request, such as a gateway and its model, only the
-innermost selected one is written.
+If several selected services have logged a request, such as a gateway and its
+model, only the row of the last service in that chain is written.
 
---format rows writes Parquet for predictive models, with one row per instance. The
-columns are time, correlation_id, request_id, row, revision and sampled_rate, and
-then the features, outputs, scores and labels. Further lists of the responses, such
-as probabilities, and the attributes, as metadata.NAME, come last.
+--format rows writes Parquet for predictive models, with one row per prediction.
+The first columns are time, correlation_id, request_id, row, revision and
+sampled_rate. Next come the features, outputs, scores and labels, and then any
+other lists in the responses, such as probabilities. The last columns are the
+event attributes, each named metadata.NAME.
 
 For LLMs, --format chats writes one JSON line per chat, for fine-tuning with TRL.
 --format evals writes one test case per request, for Inspect AI and promptfoo.

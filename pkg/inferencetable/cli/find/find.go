@@ -47,8 +47,9 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Short: "Search the logged requests",
 		Long: `Search the logged requests and responses, and print the matches, newest first. A
 match meets the conditions, such as team=risk, and contains all words, in any case
-and order. Put a phrase in quotes. Repeat a field to match any of its values. To
-see a match in full, pass the ID at the start of its line to sidenote show.
+and order. Put a phrase in quotes. To accept several values, repeat the field, as
+in team=risk team=search. To see a match in full, pass the ID at the start of its
+line to sidenote show.
 
 A chat resends its history with each turn. Only the turn that introduced a word is
 printed, with the number of later turns that resent it. Those later turns count

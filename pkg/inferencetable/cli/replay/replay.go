@@ -49,9 +49,9 @@ The command resends only POST requests to the inference paths of known APIs. Add
 other paths with --path. The report counts the skipped requests by reason.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
-default, that is when any output changed, or any request fails that succeeded
-before. It exits with status 2 if it could not run, or could not check a limit,
-as when most requests are redacted or incomplete.`,
+default, one changed output or one newly failed request is enough. The status is 2
+if the command could not run, or could not check one of those limits, for example
+because most requests were redacted or not logged in full.`,
 		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
   sidenote replay --since 24h --where team=risk --to http://new-model
 

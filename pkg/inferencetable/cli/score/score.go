@@ -46,20 +46,24 @@ response or request ID. VALUE is a number (helpful=0.5), true or false, which ar
 stored as 1 and 0, or a label (tone=rude). Scoring the same request and name again
 replaces the earlier score, unless you give another --id.
 
---file reads .xlsx or CSV with a header, or JSON lines. Its fields are exchange,
-name, and value or label. exchange is a correlation, response or request ID. The
-fields explanation, source, id and time are optional, and take precedence over the
-flags. A time without a zone is in UTC. Nothing is sent unless the whole file is
-valid. It may have up to 256 MiB, a workbook up to 128 MiB, and a line or a cell
-up to 4 MiB.
+--file reads one score from each line of an .xlsx, CSV or JSON lines file. An .xlsx
+or CSV file needs a header row with the names of the fields. Each score needs the
+fields "exchange" (the rated request's correlation, response or request ID), "name",
+and either "value" or "label". The optional fields "explanation", "source" and "id"
+override the flags of the same names. The optional field "time" is read as UTC
+unless it has a zone.
+
+--file imports no scores if any line is invalid. The size limit is 128 MiB for an
+.xlsx file, 256 MiB for any other file, and 4 MiB for one line or cell.
 
 With --column, the file is a list of requests from find -o xlsx, find -o csv or the
 web UI, to which you have added that column. Each cell with a value becomes a score.
-Its explanation is in the column NAME_explanation, or with a single --column also
-in the column explanation.
+Put the explanations in a column NAME_explanation. If you import only one column,
+you can instead put them in a column named "explanation".
 
-The exit status is 1 if an ID matches no request, or several. The server keeps
-that score hidden for up to 14 days, in case its request still arrives.
+The exit status is 1 if a score's ID for the rated request matches no request, or
+matches several. The table server keeps such a score for up to 14 days, hidden from
+queries, in case the rated request arrives later.
 
 If you run several table servers, identify the request by its correlation ID. With
 a response or request ID, the score is hidden until the request is older than

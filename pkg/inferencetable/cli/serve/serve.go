@@ -94,8 +94,8 @@ serves a web UI for searching them, and an API under /api/v1 on the same port.
 
 The port that receives events also serves /metrics and /healthz.
 
-The table remembers each --redact flag until you give it another value, or an
-empty one.`,
+The server remembers each --redact flag, even if you restart it without the flag.
+To change the flag, pass another value. To turn it off, pass an empty value.`,
 		Example: `  # Run locally, and receive events at http://localhost:8080:
   sidenote table --dir my-table
 

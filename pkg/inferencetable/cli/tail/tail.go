@@ -58,8 +58,8 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Long: `Follow live traffic, and print each request as soon as its response is logged.
 Filters and output work as in sidenote find. Press Ctrl-C to stop.
 
-If the connection is lost, the command reconnects. It then prints the requests
-that completed in between, up to 10000, and says on stderr how far back it looked.`,
+If the connection is lost, the command reconnects. It then prints up to 10000
+requests that completed in between, and says on stderr how far back it looked.`,
 		Example: `  # Follow a running sidenote dev or sidenote table:
   sidenote tail
 

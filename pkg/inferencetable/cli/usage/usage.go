@@ -49,9 +49,9 @@ median and the 95th percentile of the requests that did not fail.
 A dash is an unknown value, and ~ marks an estimate from sampling weights.
 Warnings on stderr say which requests are missing.
 
-If several hops have logged a request, such as a gateway and its model, each hop
-gets its own rows, and there is no total. For a total, name the hop that is not
-billed with --without. A report has at most 50,000 rows.`,
+If several services have logged a request, such as a gateway and its model, each
+service gets its own rows, and there is no total. To get a total, use --without to
+exclude the service that you do not bill. A report has at most 50,000 rows.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 
