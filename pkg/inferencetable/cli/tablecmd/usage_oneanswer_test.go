@@ -188,7 +188,7 @@ func TestSuggestedCommandsGiveATotal(t *testing.T) {
 		"team=a --by team,model ", "--without namespace=prod,service=llama\n",
 		"--without namespace=prod,service=gateway,model=llama\n")
 	// The commands begin with the name of the binary, which is empty here.
-	commands := regexp.MustCompile(`hop:\n +(usage .*)`).FindAllStringSubmatch(got.Stderr, -1)
+	commands := regexp.MustCompile(`service:\n +(usage .*)`).FindAllStringSubmatch(got.Stderr, -1)
 	if len(commands) != 2 || strings.Contains(got.Stdout, "TOTAL") {
 		t.Fatalf("got %s, want two commands and no total", got)
 	}
