@@ -27,7 +27,7 @@ func TestReferenceAgreesWithTheTable(t *testing.T) {
 	expand := strings.NewReplacer("All but `usage`", both+" report", "All", both+" report", "With data", both+" report",
 		"Both", both, "Either or both", both, "Without the whole body", both)
 	kinds := regexp.MustCompile("request|response|failure|report|usage")
-	_, notOnUsage, _ := strings.Cut(string(page), "It never has ")
+	_, notOnUsage, _ := strings.Cut(string(page), "event never has ")
 	notOnUsage, _, _ = strings.Cut(notOnUsage, ".")
 	// Other sections describe the type, and KServe's format.
 	documented := []string{
