@@ -81,7 +81,7 @@ func TestTotalCountsEachRequestOnce(t *testing.T) {
 		assertRowsMatchTheirFilters(t, report, rows)
 
 		want := map[string]int64{
-			"called": requests - used[cached]*min(used[passedOn], 1),
+			"called":  requests - used[cached]*min(used[passedOn], 1),
 			"calling": requests - used[direct]*min(used[passedOn], 1) - used[predicted]*min(used[transformed], 1),
 		}
 		for _, choice := range report.HopChoices() {
