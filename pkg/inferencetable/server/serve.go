@@ -66,7 +66,7 @@ type Listeners struct {
 	// TeamUI optionally serves the web UI for teams. It accepts only clients in TeamProxy, and UIGuard's host names.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
-	// TeamUserHeader optionally is the header in which TeamProxy names the user, for the record of reads. A request
+	// TeamUserHeader optionally is the header in which TeamProxy names the user, for the audit log. A request
 	// without it is refused.
 	TeamUserHeader string
 	// TeamURL is the URL under which users reach TeamUI. Its host is accepted too. It may be zero.

@@ -113,7 +113,7 @@ type Options struct {
 	Sink sink.Sink
 	// ExchangeEvents also sends an event for each new row. It requires a Sink.
 	ExchangeEvents bool
-	// ReadLog receives the record of reads, as lines of JSON.
+	// ReadLog receives the audit log, as lines of JSON.
 	ReadLog io.Writer
 	Now     func() time.Time
 	Logger  *zap.Logger

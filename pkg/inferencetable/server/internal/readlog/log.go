@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package readlog keeps the record of reads: lines of JSON for each response that has the text of a row, for each search
+// Package readlog keeps the audit log: lines of JSON for each response that has the text of a row, for each search
 // of text, and for each erasure. [Log.Wrap] gives each request a record, and [Table] adds to it what the handler reads.
 package readlog
 
