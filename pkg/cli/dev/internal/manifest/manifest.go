@@ -63,9 +63,9 @@ type reader struct {
 	bindings   []*binding
 	// hasModelObjects is true if a file has an InferenceService or a Knative Service, whether or not it is logged.
 	hasModelObjects bool
-	// mayLackLogger is true if an ignored object is in an API group of models or bindings. Its kind or version may be
-	// misspelled, so default settings could send bodies that it was meant to redact.
-	mayLackLogger bool
+	// hasIgnoredLoggerObjects is true if an ignored object is in an API group of models or bindings. Its kind or
+	// version may be misspelled, so default settings could send bodies that it was meant to redact.
+	hasIgnoredLoggerObjects bool
 }
 
 // Read reads manifests from files and directories. Like "kubectl apply -f", it does not descend into subdirectories.
@@ -127,7 +127,7 @@ func (r *reader) add(obj *object) error {
 		return r.addTrigger(obj)
 	default:
 		r.Ignored = append(r.Ignored, obj.String())
-		r.mayLackLogger = r.mayLackLogger || strings.HasPrefix(obj.APIVersion, "serving.") ||
+		r.hasIgnoredLoggerObjects = r.hasIgnoredLoggerObjects || strings.HasPrefix(obj.APIVersion, "serving.") ||
 			strings.HasPrefix(obj.APIVersion, "bindings.")
 		return nil
 	}

@@ -32,7 +32,7 @@ func (r *reader) addStandInModel() {
 	switch {
 	case len(r.bindings) > 0:
 		r.addStandInForBindings()
-	case len(r.Triggers) > 0 && !r.mayLackLogger:
+	case len(r.Triggers) > 0 && !r.hasIgnoredLoggerObjects:
 		r.addStandInForTriggers()
 	}
 }
